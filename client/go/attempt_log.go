@@ -13,14 +13,14 @@ import (
 func (w *Worker) logHandlerFailure(ctx context.Context, run *session.Run, outcome *pb.TaskOutcome, err error) {
 	if own, failure := run.Value.(*taskContext), outcome.GetFailed(); failure != nil && own.Err() == nil {
 		own.logged.Store(failure)
-		w.logAttempt(ctx, run, err, !isFatal(run, failure))
+		w.logFailure(ctx, run, failure, err)
 	}
 }
 
 // logOtherFailure logs a failure that the core or the broker has caused, such as a timeout or an oversized result.
 func (w *Worker) logOtherFailure(run *session.Run, failure *pb.TaskOutcome_Failed) {
 	if run.Value.(*taskContext).logged.Load() != failure {
-		w.logAttempt(w.base, run, errors.New(failure.Error.Message), !isFatal(run, failure))
+		w.logFailure(w.base, run, failure, errors.New(failure.Error.Message))
 	}
 }
 
@@ -32,6 +32,14 @@ func (w *Worker) logVerdict(run *session.Run, outcome *pb.TaskOutcome, verdict s
 	case verdict != session.Discarded && outcome.GetReleased().GetInterrupted() && run.Delivery.MaxAttempts == 1:
 		w.logAttempt(w.base, run, errors.New("a shutdown interrupted the task's only attempt"), false)
 	}
+}
+
+func (w *Worker) logFailure(ctx context.Context, run *session.Run, failure *pb.TaskOutcome_Failed, err error) {
+	if failure.Stop == 0 {
+		w.logAttempt(ctx, run, err, !isFatal(run, failure))
+		return
+	}
+	w.options.Logger.ErrorContext(ctx, "penstock: a workflow stopped", errorFields(err, append(attemptFields(run), "step", failure.Step)...)...)
 }
 
 func (w *Worker) logAttempt(ctx context.Context, run *session.Run, err error, retry bool) {

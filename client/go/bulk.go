@@ -25,6 +25,8 @@ const (
 	BulkDelete BulkAction = "delete" // waiting, dead and cancelled tasks; completed ones only if the filter names that state
 	BulkRerun  BulkAction = "rerun"  // finished ones that kept their input
 	BulkMove   BulkAction = "move"   // waiting ones, to TargetQueue
+
+	BulkSetRelease BulkAction = "set_release" // pins durable handlers that have started to TargetRelease
 )
 
 // A BulkSpec says what a bulk job is to do.
@@ -42,6 +44,8 @@ type BulkSpec struct {
 
 	// TargetQueue is the target of a move. Default: the queue from which each task was dead-lettered.
 	TargetQueue string
+	// TargetRelease is required with BulkSetRelease. Ptr("") lets any worker continue the workflows.
+	TargetRelease *string
 }
 
 // A BulkJob changes all tasks that a filter names. It runs in the broker, also over restarts.

@@ -141,18 +141,3 @@ func TestACheckpointFailsIfItCannotStoreItsFollowUpTasks(t *testing.T) {
 		}
 	}
 }
-
-func TestTheHandlersPoolCannotEnqueueWhileABodyRuns(t *testing.T) {
-	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
-	runDurable(t, queue, newOrderWorker(), `completed ".*cannot tell which step.*"`, func(ctx context.Context) (any, error) {
-		jobs, results := make(chan none), make(chan error)
-		go func() {
-			<-jobs
-			results <- penstock.TaskFrom(ctx).EnqueueTask(Pack.With(""))
-		}()
-		return penstock.Step(ctx, "a", func(context.Context) (string, error) {
-			close(jobs)
-			return fmt.Sprint(<-results), nil
-		})
-	})
-}

@@ -39,7 +39,7 @@ func (e *ChildError) Is(target error) bool { return target == ErrChildFailed }
 // With child.OnQueue(""), the child uses its parent's queue.
 func Call[In, Out any](ctx context.Context, name string, child Definition[In, Out], in In, options ...TaskOption) (zero Out, _ error) {
 	var value *pb.StepValue
-	err := awaitStep(ctx, name, pb.StepKind_STEP_KIND_CALL, func(scope stepScope) error {
+	err := awaitStep(ctx, durable.Spec{Name: name, Kind: pb.StepKind_STEP_KIND_CALL}, func(scope stepScope) error {
 		spec, err := scope.childSpec(ctx, name, child.With(in, options...))
 		if err != nil {
 			return err
@@ -49,7 +49,7 @@ func Call[In, Out any](ctx context.Context, name string, child Definition[In, Ou
 	if err != nil {
 		return zero, err
 	}
-	return decodeStepValue[Out](ctx, name, value)
+	return decodeResult[Out](ctx, name, value)
 }
 
 // MapOptions configure a fan-out.
@@ -63,8 +63,8 @@ type MapOptions struct {
 // Map enqueues one child per item, up to a million. It returns ErrSuspended until all children have ended, and then their
 // results in input order or a *ChildError. Among the results, a tolerated failure is a zero value with a *ChildError.
 //
-// Items and results are streamed in pages. Until the last page is stored, every run must produce the same items. If reading
-// the items can fail, use MapSeq2.
+// Items and results are streamed in pages. Every run reads all items, and the workflow stops if they have changed, so load
+// them in a Step. If reading the items can fail, use MapSeq2.
 func Map[In, Out any](ctx context.Context, name string, child Definition[In, Out], items iter.Seq[In], options ...MapOptions) (iter.Seq2[Out, error], error) {
 	return MapSeq2(ctx, name, child, func(yield func(In, error) bool) {
 		for in := range items {
@@ -80,18 +80,15 @@ func Map[In, Out any](ctx context.Context, name string, child Definition[In, Out
 func MapSeq2[In, Out any](ctx context.Context, name string, child Definition[In, Out], items iter.Seq2[In, error], options ...MapOptions) (iter.Seq2[Out, error], error) {
 	settings := last(options)
 	var results iter.Seq2[*pb.StepChild, error]
-	err := awaitStep(ctx, name, pb.StepKind_STEP_KIND_MAP, func(scope stepScope) error {
+	err := awaitStep(ctx, durable.Spec{Name: name, Kind: pb.StepKind_STEP_KIND_MAP}, func(scope stepScope) error {
 		if settings.MaxFailures < 0 || settings.MaxFailures > 1_000_000 {
-			return scope.journal.Reject(name, fmt.Sprintf("MaxFailures must be 0 to 1,000,000, got %d", settings.MaxFailures))
+			return scope.journal.Refuse(name, fmt.Sprintf("MaxFailures must be 0 to 1,000,000, got %d", settings.MaxFailures))
 		}
 		fanOut := durable.FanOut{MaxFailures: uint32(settings.MaxFailures)}
 		scope.task.worker.tell(func(core *session.Core) { fanOut.MessageLimit = core.MessageLimit() })
 		fanOut.Items = func(yield func(durable.Item, error) bool) {
 			for in, err := range items {
-				if err != nil {
-					if scope.journal.Admit(ctx) == nil && ctx.Err() == nil {
-						scope.journal.FailAttempt(err)
-					}
+				if err = cmp.Or(scope.journal.Admit(ctx), err); err != nil {
 					yield(durable.Item{}, err)
 					return
 				}
@@ -103,7 +100,11 @@ func MapSeq2[In, Out any](ctx context.Context, name string, child Definition[In,
 				yield(durable.Item{}, err)
 			}
 		}
-		return scope.Send(fanOut)
+		err := scope.Send(fanOut)
+		if err != nil && scope.journal.Admit(ctx) == nil && ctx.Err() == nil { // the handler must not continue without the other items
+			return scope.journal.FailAttempt(err)
+		}
+		return err
 	}, func(scope stepScope, step *pb.Step) { results = scope.journal.Results(step) })
 	if err != nil {
 		return nil, err
@@ -112,7 +113,7 @@ func MapSeq2[In, Out any](ctx context.Context, name string, child Definition[In,
 		for child, err := range results {
 			var result Out
 			if child.GetState() == pb.StepState_STEP_STATE_COMPLETED {
-				result, err = decodeStepValue[Out](ctx, name, child.Result)
+				result, err = decodeResult[Out](ctx, name, child.Result)
 			} else if err == nil {
 				err = newChildError(name, child.TaskId, child.Error)
 			}
@@ -127,7 +128,7 @@ func MapSeq2[In, Out any](ctx context.Context, name string, child Definition[In,
 func (s stepScope) mapItem(ctx context.Context, step string, task NewTask) (durable.Item, error) {
 	payload, err := encode(task.Payload)
 	if err != nil {
-		return durable.Item{}, s.journal.Reject(step, "an item cannot be encoded: "+err.Error())
+		return durable.Item{}, s.journal.Refuse(step, "an item cannot be encoded: "+err.Error())
 	}
 	if len(s.task.worker.options.EnqueueMiddleware) == 0 {
 		task.Payload = payload
@@ -149,7 +150,7 @@ func (s stepScope) childSpec(ctx context.Context, step string, task NewTask) (*p
 				err = continueTrace(ctx, s.task, spec)
 			}
 			if err != nil {
-				return nil, s.journal.Reject(step, err.Error())
+				return nil, s.journal.Refuse(step, err.Error())
 			}
 			spec.Payload = slices.Clone(spec.Payload) // an iterator may reuse its buffer
 			specs = append(specs, spec)
@@ -160,7 +161,7 @@ func (s stepScope) childSpec(ctx context.Context, step string, task NewTask) (*p
 		return nil, err
 	}
 	if len(specs) != 1 {
-		return nil, s.journal.Reject(step, fmt.Sprintf("enqueue middleware turned a child into %d tasks; pass on exactly one", len(specs)))
+		return nil, s.journal.Refuse(step, fmt.Sprintf("enqueue middleware turned a child into %d tasks; pass on exactly one", len(specs)))
 	}
 	return specs[0], nil
 }

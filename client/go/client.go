@@ -412,6 +412,10 @@ func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (
 			request.Revision = change.revision
 			continue
 		}
+		if change.release != nil {
+			request.Release = change.release
+			continue
+		}
 		if change.resets != nil {
 			reset = append(reset, change.resets...)
 			continue
@@ -427,11 +431,13 @@ func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (
 			set = append(set, "content_type")
 		}
 	}
-	paths, err := updateMask(request.Spec, set, reset)
-	if err != nil {
+	if request.Release != nil && len(set)+len(reset) == 0 {
+		request.Spec = nil
+	} else if paths, err := updateMask(request.Spec, set, reset); err != nil {
 		return 0, invalid("changes", "%v", err)
+	} else {
+		request.UpdateMask = &fieldmaskpb.FieldMask{Paths: paths}
 	}
-	request.UpdateMask = &fieldmaskpb.FieldMask{Paths: paths}
 	response, err := ask[pb.UpdateTaskResponse](ctx, c, "TaskService/UpdateTask", request)
 	if err != nil {
 		return 0, err

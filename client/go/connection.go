@@ -216,7 +216,7 @@ func (w *Worker) hello(sessionID string) *pb.Hello {
 		WorkerName: shorten(w.options.Name), Queues: w.options.Queues, Concurrency: int32(w.options.Concurrency),
 		Lease: durationpb.New(w.options.Lease), Host: shorten(host), Pid: int32(os.Getpid()),
 		Version: shorten(orDefault(w.options.Version, "penstock-go "+Version)), LateAcknowledgements: true, Labels: w.options.Labels,
-		DurableSteps: true, DeclaredSchedules: &pb.DeclaredSchedules{},
+		DurableSteps: true, DeclaredSchedules: &pb.DeclaredSchedules{}, Release: w.options.Release, Retiring: w.options.Retiring,
 	}
 	for _, schedule := range w.periodic {
 		hello.DeclaredSchedules.Names = append(hello.DeclaredSchedules.Names, schedule.Name)

@@ -89,8 +89,7 @@ func (t *Task) addCost(unit string, amount uint64) error {
 	costs.totals[unit] += amount
 	if costs.changed = true; !costs.active {
 		costs.active = true
-		costs.sending.Add(1)
-		go t.sendCosts(costs) // with WaitGroup.Go, the step scheduler would take it for one of the handler's goroutines
+		costs.sending.Go(func() { t.sendCosts(costs) })
 	}
 	return nil
 }
@@ -106,7 +105,6 @@ func (r *runReports) takeTotals() map[string]uint64 {
 }
 
 func (t *Task) sendCosts(costs *costReporter) {
-	defer costs.sending.Done()
 	reports, delivery := &t.context().reports, t.run.Delivery
 	for totals := reports.takeTotals(); totals != nil; totals = reports.takeTotals() {
 		request := &pb.ReportCostRequest{TaskId: delivery.TaskId, FencingToken: delivery.FencingToken, Costs: totals}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/pb"
 )
 
@@ -13,13 +14,15 @@ func Defer(ctx context.Context, name string, task NewTask) error {
 	ctx = context.WithoutCancel(ctx)
 	err := deferStep(ctx, name, task)
 	if parent := TaskFrom(ctx); err != nil && parent != nil && errors.Is(err, context.Cause(parent.context())) {
-		return deferAfterCancellation(ctx, parent, name, task)
+		if origin := parent.journal().LateOrigin(errors.Is(err, ErrTaskCancelled)); origin != nil {
+			return deferAfterCancellation(ctx, parent, name, origin, task)
+		}
 	}
 	return err
 }
 
 func deferStep(ctx context.Context, name string, task NewTask) error {
-	s, err := beginStep(ctx, name, pb.StepKind_STEP_KIND_DEFER)
+	s, err := beginStep(ctx, durable.Spec{Name: name, Kind: pb.StepKind_STEP_KIND_DEFER})
 	if err != nil {
 		return err
 	}
@@ -31,14 +34,14 @@ func deferStep(ctx context.Context, name string, task NewTask) error {
 	if err != nil {
 		return err
 	}
-	if err := s.Prepare(); err != nil {
+	if err := s.AwaitTurn(); err != nil {
 		return err
 	}
 	return s.create(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Deferred{Deferred: spec}})
 }
 
 // deferAfterCancellation bypasses the journal, which stops with the run. The broker accepts the step while the lease lasts.
-func deferAfterCancellation(ctx context.Context, parent *Task, name string, task NewTask) error {
+func deferAfterCancellation(ctx context.Context, parent *Task, name string, origin *pb.StepOrigin, task NewTask) error {
 	ctx, cancel := context.WithTimeout(ctx, stepCallTimeout)
 	defer cancel()
 	s := stepScope{task: parent, journal: parent.journal()}
@@ -47,8 +50,8 @@ func deferAfterCancellation(ctx context.Context, parent *Task, name string, task
 		return err
 	}
 	request := &pb.ApplyStepRequest{
-		TaskId: parent.ID, FencingToken: parent.FencingToken, Name: name, Origin: s.journal.Origin(),
+		TaskId: parent.ID, FencingToken: parent.FencingToken, Name: name, Origin: origin,
 		Action: &pb.ApplyStepRequest_Deferred{Deferred: spec},
 	}
-	return fromStatus(stepHost{parent, ctx}.Call("WorkflowService/ApplyStep", request, &pb.ApplyStepResponse{}))
+	return fromStatus(parent.worker.call(ctx, "WorkflowService/ApplyStep", request, &pb.ApplyStepResponse{}))
 }

@@ -171,6 +171,20 @@ func TestDocsParallelSteps(t *testing.T) {
 	})
 }
 
+func labelParcel(ctx context.Context, order Order) error {
+	withLabels, err := penstock.Patched(ctx, "labels")
+	if err == nil && withLabels {
+		_, err = penstock.Call(ctx, "label", Pack, order.ID)
+	}
+	return err
+}
+
+func TestDocsPatchedSteps(t *testing.T) {
+	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+	runDurable(t, queue, newOrderWorker(), "completed 1", func(ctx context.Context) (any, error) { return 1, labelParcel(ctx, Order{ID: "7"}) })
+	queue.AssertEnqueued(Pack.With("7"))
+}
+
 func TestDocsGraph(t *testing.T) {
 	type Parcel struct {
 		Carrier string `json:"carrier"`

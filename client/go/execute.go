@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"penstock.internal/penstock/internal/durable"
-	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/hook"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
@@ -82,7 +81,7 @@ const idleMax = 64
 
 // workForce runs handlers, and waits for more when it is called.
 func (w *Worker) workForce() {
-	called, self := make(chan struct{}, 1), goroutines.Self().ID
+	called := make(chan struct{}, 1)
 	for {
 		w.mu.Lock()
 		w.calling = false
@@ -90,7 +89,7 @@ func (w *Worker) workForce() {
 		starts := w.next(now)
 		w.after(now)
 		w.mu.Unlock()
-		w.work(starts, self)
+		w.work(starts)
 		w.mu.Lock()
 		if len(w.idle) == idleMax || w.over {
 			w.mu.Unlock()
@@ -109,7 +108,7 @@ func (w *Worker) next(now time.Duration) []*session.Run {
 	starts := w.core.Next(now)
 	for _, run := range starts {
 		own := newTaskContext(w.base, run)
-		own.start = durable.Start{Time: w.start.Add(now), Generation: goroutines.Generation(), Profile: &w.handlers[run.Delivery.Spec.Type].profile}
+		own.start = w.start.Add(now)
 		run.Value = own
 	}
 	if len(starts) == 0 {
@@ -119,15 +118,11 @@ func (w *Worker) next(now time.Duration) []*session.Run {
 	return starts
 }
 
-// work runs handlers for as long as there are tasks. self is the calling goroutine, or 0 if that is not known yet.
-func (w *Worker) work(starts []*session.Run, self goroutines.ID) {
+// work runs handlers for as long as there are tasks.
+func (w *Worker) work(starts []*session.Run) {
 	for starts != nil {
 		handler := w.handlers[starts[0].Delivery.Spec.Type]
 		if handler.batch == nil {
-			if self == 0 {
-				self = goroutines.Self().ID
-			}
-			starts[0].Value.(*taskContext).start.Goroutine = self
 			outcome, err := w.execute(starts[0], handler.single, nil)
 			starts = w.finish(starts[0], outcome, err)
 			continue
@@ -141,7 +136,7 @@ func (w *Worker) work(starts []*session.Run, self goroutines.ID) {
 }
 
 func (w *Worker) workInBatch(one *session.Run, call *batchCall, place int) {
-	w.work(w.workOne(one, call, place), 0)
+	w.work(w.workOne(one, call, place))
 }
 
 func (w *Worker) workOne(one *session.Run, call *batchCall, place int) []*session.Run {
@@ -166,7 +161,7 @@ func (w *Worker) finish(run *session.Run, outcome *pb.TaskOutcome, err error) []
 // execute calls a handler with its middleware and tracing. leaveBatch is nil unless the task is part of a batch.
 func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.TaskOutcome, error) {
 	own := one.Value.(*taskContext)
-	defer own.release()
+	defer own.end(context.Canceled)
 	task := newTask(w, one)
 	own.task = task
 	ctx := context.Context(own)
@@ -183,7 +178,7 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 			return
 		}
 		// User code called runtime.Goexit, as t.FailNow in a test does: this goroutine ends here.
-		err := task.flushReports(&panicError{errGoexit.message, string(debug.Stack())})
+		err := task.flushReports(task.settleSteps(&panicError{errGoexit.message, string(debug.Stack())}))
 		outcome := outcomeOf(Payload{}, err)
 		endSpan(spanFailure(outcome))
 		w.logHandlerFailure(ctx, one, outcome, err)
@@ -191,19 +186,22 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 			leaveBatch()
 		}
 		if next := w.finish(one, outcome, err); next != nil {
-			go w.work(next, 0)
+			go w.work(next)
 		}
 	}()
 	var result Payload
 	err := protect(func() (err error) {
+		if len(w.middleware) > 0 {
+			defer durable.RestoreSteps(durable.AllowSteps())
+		}
 		for i := len(w.middleware) - 1; i >= 0; i-- {
 			run = w.middleware[i](run)
 		}
 		result, err = run(ctx, task)
 		return err
 	})
-	if journal := own.journal.Load(); journal != nil {
-		err = settleSteps(own, journal, err)
+	if one.Delivery.FirstStep != "" || own.journal.Load() != nil {
+		err = task.settleSteps(err)
 	}
 	one.MarkReturned()
 	err = task.flushReports(err)

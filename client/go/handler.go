@@ -44,7 +44,6 @@ type BatchOptions struct {
 
 type handler struct {
 	options session.TypeOptions
-	profile durable.Profile
 	unknown UnknownFields
 	single  Handler
 	batch   func(ctx context.Context, members []*member)
@@ -57,8 +56,8 @@ type handler struct {
 //
 //	penstock.Handle(worker, "mail.welcome", func(ctx context.Context, task *penstock.Task, in Welcome) (Receipt, error) {
 //
-// The context ends when the task is cancelled, at its run timeout, when its lease is lost and when the worker stops;
-// context.Cause says which. A panic is a failed attempt.
+// The context ends when the task is cancelled, at its run timeout, when its lease is lost, when the worker stops and
+// when a step suspends or stops the workflow; context.Cause says which. A panic is a failed attempt.
 func Handle[In, Out any](worker *Worker, taskType string, handle func(ctx context.Context, task *Task, in In) (Out, error), options ...HandlerOptions) {
 	run := func(ctx context.Context, task *Task) (Payload, error) {
 		in, err := readInput[In](task)
@@ -66,8 +65,8 @@ func Handle[In, Out any](worker *Worker, taskType string, handle func(ctx contex
 			return Payload{}, err
 		}
 		task.setContext(ctx)
+		defer durable.RestoreSteps(durable.AllowSteps())
 		out, err := handle(ctx, task, in)
-		task.handlerReturned()
 		if err != nil {
 			return Payload{}, err
 		}
@@ -123,6 +122,7 @@ func HandleBatch[In, Out any](worker *Worker, taskType string, handle func(ctx c
 				input, _ := member.input.(In) // a nil interface is no In
 				tasks[i] = &BatchTask[In, Out]{Task: member.task, Context: member.ctx, Input: input}
 			}
+			defer durable.RestoreSteps(durable.AllowSteps())
 			err := protect(func() error { return handle(ctx, tasks) })
 			for i, task := range tasks {
 				if task.Err == nil {

@@ -53,7 +53,8 @@ func (w *Worker) onSettled(run *session.Run, outcome *pb.TaskOutcome, verdict se
 	if hook == nil || verdict == session.Discarded {
 		return
 	}
-	fatal := failure != nil && isFatal(run, failure)
+	// If a stop makes its task dead, the broker sends that task. A test queue fails every stopped task.
+	fatal := failure != nil && (failure.Stop == 0 || w.backend != nil) && isFatal(run, failure)
 	switch {
 	case fatal && verdict != session.Unknown:
 		w.startHook("OnDead", run, failure, hook)
@@ -85,7 +86,7 @@ func (w *Worker) onDeadTask(dead *pb.DeadTask) {
 // diedOfAttempt asks the broker.
 func (w *Worker) diedOfAttempt(ctx context.Context, task *Task) bool {
 	response := &pb.GetTaskResponse{}
-	if err := (stepHost{task, ctx}).Call("TaskService/GetTask", &pb.GetTaskRequest{TaskId: task.ID}, response); err != nil {
+	if err := w.call(ctx, "TaskService/GetTask", &pb.GetTaskRequest{TaskId: task.ID}, response); err != nil {
 		w.options.Logger.Error("penstock: cannot confirm that a task is dead, so OnDead does not run; use OnDeadEvent", "task", task.ID, "error", err)
 	}
 	return response.Task.GetState() == pb.TaskState_TASK_STATE_DEAD && int(response.Task.Attempt) <= task.Attempt

@@ -32,16 +32,15 @@ func readInput[T any](task *Task) (T, error) {
 	if task.run == nil || strings.HasPrefix(task.Type, "penstock.task.") {
 		return in, nil
 	}
-	return in, checkUnknown[T](task, "the payload", task.Payload)
+	return in, checkUnknown[T](task.unknownFields(), "the payload", task.Payload)
 }
 
 func (t *Task) unknownFields() UnknownFields {
 	return t.worker.handlers[t.run.Delivery.Spec.Type].unknown
 }
 
-// checkUnknown applies the handler's option UnknownFields to a value that has been decoded into a T.
-func checkUnknown[T any](task *Task, value string, payload Payload) error {
-	rule := task.unknownFields()
+// checkUnknown applies a rule to a value that has been decoded into a T.
+func checkUnknown[T any](rule UnknownFields, value string, payload Payload) error {
 	if rule == IgnoreUnknownFields || hasNoArguments(payload.Bytes) {
 		return nil
 	}

@@ -78,12 +78,3 @@ func TestPayloadsAreDecodedByContentTypeAndCheckedForUnknownFields(t *testing.T)
 		}
 	}
 }
-
-func TestAnUnknownEnumNameInASignalFailsTheAttempt(t *testing.T) {
-	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
-	runDurable(t, queue, newOrderWorker(), `attempts_used_up .*enum name "NEW".*`, func(ctx context.Context) (any, error) {
-		must(0, queue.Client().Signal(ctx, penstock.TaskFrom(ctx).ID, "go", map[string]string{"syntax": "NEW"}))(t)
-		api, _ := penstock.WaitForSignal[*apipb.Api](ctx, "go") // ignoring the error does not complete the task
-		return api, nil
-	}, penstock.MaxAttempts(1))
-}

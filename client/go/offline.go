@@ -90,8 +90,8 @@ func (r offlineRunner) BatchSize(spec *pb.TaskSpec) int {
 
 func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
 	w := NewWorker(r.worker.options)
-	w.handlers, w.middleware, w.backend, w.warnings = r.worker.handlers, r.worker.middleware, r.backend, r.worker.warnings
-	w.work(w.startOffline(r.ctx, deliveries), 0)
+	w.handlers, w.middleware, w.backend = r.worker.handlers, r.worker.middleware, r.backend
+	w.work(w.startOffline(r.ctx, deliveries))
 	w.mu.Lock()
 	w.waitUntil(session.Never, func() bool { return w.core.Running() == 0 })
 	w.mu.Unlock()
@@ -105,14 +105,15 @@ func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
 
 func (r offlineRunner) Stop() { r.worker.onStop(r.ctx) }
 
-func (testSupport) NewTask(ctx context.Context, delivery *pb.Delivery, backend bridge.Backend) (context.Context, func() *pb.WorkRequest) {
+func (testSupport) NewTask(ctx context.Context, delivery *pb.Delivery, backend bridge.Backend) (context.Context, context.CancelCauseFunc, func() *pb.WorkRequest) {
 	w := NewWorker(WorkerOptions{Logger: slog.Default()})
 	w.backend, w.handlers[delivery.Spec.Type] = backend, &handler{}
-	run := w.startOffline(ctx, []*pb.Delivery{delivery})[0]
+	run := w.startOffline(context.WithoutCancel(ctx), []*pb.Delivery{delivery})[0]
 	own := run.Value.(*taskContext)
 	own.task = newTask(w, run)
 	own.task.ctx = own
-	return own, w.takeReports
+	context.AfterFunc(ctx, func() { own.end(context.Cause(ctx)) })
+	return own, func(cause error) { own.end(cmp.Or(cause, context.Canceled)) }, w.takeReports
 }
 
 func (testSupport) Flush(task *Task) (map[string]int64, error) {

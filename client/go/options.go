@@ -19,6 +19,7 @@ type TaskOption struct {
 	field    string // of TaskSpec, for Client.Update
 	set      func(*pb.TaskSpec) error
 	revision *uint32  // of IfRevision alone
+	release  *string  // of ToRelease alone
 	resets   []string // paths that Client.Update resets instead of calling set
 }
 
@@ -233,8 +234,8 @@ func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.Ta
 		return nil, err
 	}
 	for _, option := range options {
-		if option.field == "queue" || option.field == "payload" || option.field == "revision" || option.field == "reset" {
-			return nil, invalid(option.field, "ToQueue, NewPayload, Reset and IfRevision apply only to Client.Update")
+		if option.field == "queue" || option.field == "payload" || option.field == "revision" || option.field == "reset" || option.release != nil {
+			return nil, invalid(option.field, "ToQueue, ToRelease, NewPayload, Reset and IfRevision apply only to Client.Update")
 		}
 		if option.set == nil {
 			return nil, invalid("options", "must not contain an empty TaskOption")

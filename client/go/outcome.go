@@ -36,7 +36,9 @@ type decision struct {
 	kind    decisionKind
 	delay   time.Duration
 	cooling Cool
-	steps   []string // that a suspended task waits for
+	steps   []string      // that a suspended task waits for
+	stop    pb.StopReason // turns a rejection into a stop of the workflow
+	step    string        // at which it stops
 }
 
 type decisionKind int
@@ -107,7 +109,7 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 		failed.Error.Detail = panicked.stack
 	}
 	decided := findError[*decision](err)
-	if findError[*ChildError](err) != nil && (decided == nil || decided.kind == reject) {
+	if findError[*ChildError](err) != nil && (decided == nil || decided.kind == reject && decided.stop == 0) {
 		failed.Reject, failed.ChildFailed, failed.Error.Type = true, true, ErrChildFailed.Error()
 	}
 	if decided != nil {
@@ -120,7 +122,7 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 		}
 		switch decided.kind {
 		case reject:
-			failed.Reject = true
+			failed.Reject, failed.Stop, failed.Step = true, decided.stop, decided.step
 		case retryAfter:
 			failed.RetryAfter, failed.Cool = delay, cool
 		case snooze:

@@ -117,6 +117,16 @@ type QueueStats struct {
 	StoredBytesIncomplete bool  // the broker is still counting older tasks
 	DeadLettered          int   // available tasks that came from Queue.DeadLetterSources
 	DeadLettersUnhandled  bool  // some of them have no worker
+
+	Releases []ReleaseStats // to which unfinished tasks are pinned; at most 100, those without a worker first
+	Stopped  int            // workflows with TaskInfo.Stop
+}
+
+// ReleaseStats is the work that a release has left in one queue.
+type ReleaseStats struct {
+	Release string
+	Tasks   int // unfinished
+	Workers int // connected
 }
 
 // A Queue is a named set of tasks with common settings.

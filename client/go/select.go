@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/pb"
 )
 
@@ -33,9 +34,12 @@ type Selected struct {
 	Case   string
 	Value  Payload // the signal's value or the child's result
 	Sender string  // the principal that sent the signal
+
+	undecodable func(error) error
 }
 
-// Decode reads Value into a variable, which an empty value leaves unchanged. Returning its error rejects the task.
+// Decode reads Value into a variable, which an empty value leaves unchanged. If a child's result does not fit, the
+// workflow stops. If a signal does not fit, it stops if the handler returns the error.
 func (s Selected) Decode(into any) error {
 	if needsUnavailable(s.Value.ContentType, into) {
 		return Reject(fmt.Errorf("the child of case %s completed, but %w", s.Case, ErrResultUnavailable))
@@ -43,16 +47,31 @@ func (s Selected) Decode(into any) error {
 	if len(s.Value.Bytes) == 0 {
 		return nil
 	}
-	if err := decodeInto(s.Value, into); err != nil {
-		return Reject(fmt.Errorf("the value of case %s %w", s.Case, err))
+	switch err := decodeInto(s.Value, into); {
+	case err == nil:
+		return nil
+	case s.undecodable != nil:
+		return s.undecodable(err)
+	default: // Select has not returned s
+		return fmt.Errorf("the value of case %s %w", s.Case, err)
 	}
-	return nil
 }
 
 // Select waits for the first of 1 to 100 cases and cancels the others. It returns ErrSuspended until then. If the winner is
 // a failed child, it returns that case with a *ChildError.
 func Select(ctx context.Context, name string, cases Cases) (winner Selected, err error) {
-	err = awaitStep(ctx, name, pb.StepKind_STEP_KIND_SELECT, func(s stepScope) error {
+	spec := durable.Spec{Name: name, Kind: pb.StepKind_STEP_KIND_SELECT}
+	for key, event := range cases {
+		one := &pb.Step_Case{Name: key, Kind: pb.StepKind_STEP_KIND_CALL}
+		switch event := event.(type) {
+		case OnSignal:
+			one.Kind, one.Type = pb.StepKind_STEP_KIND_SIGNAL, string(event)
+		case After:
+			one.Kind = pb.StepKind_STEP_KIND_SLEEP
+		}
+		spec.Cases = append(spec.Cases, one)
+	}
+	err = awaitStep(ctx, spec, func(s stepScope) error {
 		action := &pb.ApplyStepRequest_Select{}
 		for _, key := range slices.Sorted(maps.Keys(cases)) {
 			one := &pb.ApplyStepRequest_Select_Case{Name: key}
@@ -68,16 +87,21 @@ func Select(ctx context.Context, name string, cases Cases) (winner Selected, err
 				}
 				one.Action = &pb.ApplyStepRequest_Select_Case_Call{Call: spec}
 			default:
-				return s.journal.Reject(name, fmt.Sprintf("case %q must be OnSignal, After or a NewTask, got %T", key, event))
+				return s.journal.Refuse(name, fmt.Sprintf("case %q must be OnSignal, After or a NewTask, got %T", key, event))
 			}
 			action.Cases = append(action.Cases, one)
 		}
 		if len(cases) < 1 || len(cases) > 100 {
-			return s.journal.Reject(name, fmt.Sprintf("a select must have 1 to 100 cases, got %d", len(cases)))
+			return s.journal.Refuse(name, fmt.Sprintf("a select must have 1 to 100 cases, got %d", len(cases)))
 		}
 		return s.create(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Select_{Select: action}})
 	}, func(_ stepScope, step *pb.Step) {
-		winner = Selected{step.Winner, Payload{step.Result.GetData(), step.Result.GetContentType()}, step.Sender}
+		winner = Selected{step.Winner, payloadOf(step.Result), step.Sender, func(err error) error {
+			if _, isSignal := cases[step.Winner].(OnSignal); isSignal {
+				return undecodableSignal(name, err)
+			}
+			return undecodableResult(ctx, name, err)
+		}}
 	})
 	return winner, err
 }

@@ -29,7 +29,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{StepSpec{}, &pb.WorkflowStep{}, ""},
 		{WorkflowInfo{}, &pb.GetWorkflowResponse{}, ""},
 		{UnreadSignal{}, &pb.GetWorkflowResponse_UnreadSignal{}, ""},
-		{StepInfo{}, &pb.Step{}, "next_offset fingerprint result result_omitted sequence origin retry_delay follow_ups results"}, // only for workers
+		{StepInfo{}, &pb.Step{}, "next_offset fingerprint result result_omitted sequence origin retry_delay follow_ups results required cases"}, // only for workers
 		{RetryPolicy{}, &pb.RetryPolicy{}, ""},
 		{UniqueKey{}, &pb.UniqueKey{}, ""},
 		{TaskFailure{}, &pb.TaskError{}, "base_types"}, // not stored
@@ -57,6 +57,8 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{EventSettings{}, &pb.EventSettings{}, ""},
 		{QueuePause{}, &pb.QueuePause{}, ""},
 		{QueueStats{}, &pb.QueueStats{}, ""},
+		{ReleaseStats{}, &pb.ReleaseStats{}, ""},
+		{WorkflowStop{}, &pb.WorkflowStop{}, ""},
 		{Queue{}, &pb.Queue{}, "sqs"}, // for operators; SQS clients use GetQueueAttributes
 		{HeldKey{}, &pb.HeldKey{}, ""},
 		{ScheduleTimes{}, &pb.ScheduleTimes{}, ""},

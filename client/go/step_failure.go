@@ -25,7 +25,7 @@ func RegisterErrors(errs ...error) { errstate.Register(errs...) }
 
 func init() {
 	errstate.RegisterTypes(&decision{}, &panicError{}, &Error{}, &ChildError{})
-	RegisterErrors(ErrStepTimeout, ErrSignalTimeout, ErrClosed, ErrDead)
+	RegisterErrors(ErrStepTimeout, ErrStepInterrupted, ErrSignalTimeout, ErrClosed, ErrDead)
 	for _, kind := range kinds {
 		RegisterErrors(kind)
 	}
@@ -41,8 +41,7 @@ type stepFailure struct {
 	CancelledAfter time.Duration `json:"cancelled_after,omitempty"`
 
 	err      error
-	thrown   any // the value of a panic
-	inexact  string
+	thrown   any             // the value of a panic
 	returned <-chan struct{} // after a timeout, closed when the body has returned
 }
 
@@ -58,7 +57,6 @@ func (f *stepFailure) encode(run *pb.ApplyStepRequest_Run, worker *Worker) error
 	limit := failureBytesMax
 	worker.tell(func(core *session.Core) { limit = min(limit, core.ResultLimit()/2) })
 	f.State, f.Panicked = errstate.Capture(f.cause(), limit), f.thrown != nil
-	f.inexact, _ = f.Restore()
 	text, _ := errorText(f.err)
 	run.Error = &pb.TaskError{Type: "error", Message: session.Abridge(text)}
 	if !wrapsEndlessly(f.err, 0) {
@@ -70,9 +68,12 @@ func (f *stepFailure) encode(run *pb.ApplyStepRequest_Run, worker *Worker) error
 }
 
 func restoreFailure(step *pb.Step) *stepFailure {
+	if len(step.Result.GetData()) == 0 && step.Error.GetType() == "interrupted" {
+		return &stepFailure{err: ErrStepInterrupted, Retried: true}
+	}
 	f := &stepFailure{}
 	if step.Result.GetContentType() == failureContentType && json.Unmarshal(step.Result.Data, f) == nil {
-		f.inexact, f.err = f.Restore()
+		f.err = f.Restore()
 	}
 	if f.err == nil { // an older library or broker, or another language, has stored it
 		f.err = errstate.FromText(step.Error.GetMessage())
@@ -88,7 +89,7 @@ func restoreFailure(step *pb.Step) *stepFailure {
 
 // raise passes the failure to the handler, as an error or a panic.
 func (f *stepFailure) raise(call *durable.Call) error {
-	call.Fail(&durable.Failure{Err: f.err, Inexact: f.inexact, Exhausted: f.Retried})
+	call.Fail(&durable.Failure{Err: f.err, Exhausted: f.Retried})
 	if f.thrown != nil {
 		panic(f.thrown)
 	}

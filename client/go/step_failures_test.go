@@ -25,6 +25,7 @@ func init() { penstock.RegisterErrors(errDeclined) }
 type script struct {
 	backend testBackend
 	run     int
+	edited  bool
 	mu      sync.Mutex
 	effects string
 }
@@ -78,7 +79,7 @@ func TestAFinalStepFailureRejectsTheTaskButItsCompensationRetries(t *testing.T) 
 }
 
 func TestAnInexactStepErrorCannotChangeThePathSilently(t *testing.T) {
-	expectScript(t, "rejected .*RegisterErrors.*", "ab", func(ctx context.Context, s *script) (any, error) {
+	expectScript(t, "stopped mismatch b: .*RegisterErrors.*", "ab", func(ctx context.Context, s *script) (any, error) {
 		if s.step(ctx, "a", errUnregistered) == errUnregistered {
 			return nil, errors.Join(s.step(ctx, "b", nil), errReplay)
 		}
@@ -97,31 +98,31 @@ func TestCaughtPanicsAndDecisionsOfStepsAreReplayed(t *testing.T) {
 	})
 }
 
-func joinGoroutines(ctx context.Context, branches ...func(context.Context) error) error {
-	var group sync.WaitGroup
-	errs := make([]error, len(branches))
-	for i, branch := range branches {
-		group.Go(func() { errs[i] = branch(ctx) })
-	}
-	group.Wait()
-	return errors.Join(errs...)
+func TestStepsOfASiblingDoNotMakeAFailureFinal(t *testing.T) {
+	expectScript(t, "completed 2", "aca", func(ctx context.Context, s *script) (any, error) {
+		failed := make(chan int)
+		return s.run, penstock.Parallel(ctx, func(ctx context.Context) error {
+			defer close(failed)
+			return s.step(ctx, "a", s.once(errDeclined))
+		}, func(ctx context.Context) error {
+			_, err := penstock.Step(ctx, "b", func(context.Context) (int, error) { return <-failed, nil })
+			return errors.Join(err, s.step(ctx, "c", nil))
+		})
+	})
 }
 
-func TestStepsOfASiblingDoNotMakeAFailureFinal(t *testing.T) {
-	for name, join := range map[string]func(context.Context, ...func(context.Context) error) error{"parallel": penstock.Parallel, "goroutines": joinGoroutines} {
-		t.Run(name, func(t *testing.T) {
-			expectScript(t, "completed 2", "aca", func(ctx context.Context, s *script) (any, error) {
-				failed := make(chan int)
-				return s.run, join(ctx, func(ctx context.Context) error {
-					defer close(failed)
-					return s.step(ctx, "a", s.once(errDeclined))
-				}, func(ctx context.Context) error {
-					_, err := penstock.Step(ctx, "b", func(context.Context) (int, error) { return <-failed, nil })
-					return errors.Join(err, s.step(ctx, "c", nil))
-				})
-			})
+func TestTheStepOfACancelledSiblingMakesAFailureFinal(t *testing.T) {
+	expectScript(t, "rejected .*step a failed and the handler continued.*", "ab", func(ctx context.Context, s *script) (any, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		return nil, penstock.Parallel(ctx, func(ctx context.Context) error {
+			defer cancel()
+			return s.step(ctx, "a", s.once(errDeclined))
+		}, func(ctx context.Context) error {
+			_ = penstock.Sleep(ctx, "nap", time.Hour)
+			return s.step(context.WithoutCancel(ctx), "b", nil)
 		})
-	}
+	})
 }
 
 func TestStepAttemptsApplyBeforeTheHandlerSeesTheError(t *testing.T) {
@@ -186,7 +187,7 @@ func TestAContextDeadlineAroundStepsExpiresAgainInAReplay(t *testing.T) {
 		limited, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
 		_, _ = penstock.Step(limited, "a", func(ctx context.Context) (any, error) { return <-ctx.Done(), nil })
-		first, second := penstock.Sleep(limited, "b", time.Hour), s.step(limited, "c", nil)
-		return first != nil && first == limited.Err() && second == first, errors.Join(s.step(ctx, "d", nil), s.once(errReplay))
+		late := s.step(limited, "c", nil)
+		return late != nil && late == limited.Err(), errors.Join(s.step(ctx, "d", nil), s.once(errReplay))
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -13,40 +12,20 @@ import (
 	"penstock.internal/penstock/penstocktest"
 )
 
-func TestGoroutinesReceiveStepsInTheSameOrderInAReplay(t *testing.T) {
-	const count = 40
+func TestBranchesReceiveStepsInTheSameOrderInAReplay(t *testing.T) {
 	expectScript(t, "completed true", "", func(ctx context.Context, s *script) (any, error) {
-		ended, order := make(chan string, count), ""
-		for i := range count {
-			go func() { ended <- fmt.Sprintln(penstock.Step(ctx, fmt.Sprint(i), returning(i))) }()
+		branches, order := make([]func(context.Context) error, 40), ""
+		for i := range branches {
+			branches[i] = func(ctx context.Context) error {
+				value, err := penstock.Step(ctx, fmt.Sprint(i), returning(i))
+				order += fmt.Sprintln(value)
+				return err
+			}
 		}
-		for range count {
-			order += <-ended
-		}
+		joined := penstock.Parallel(ctx, branches...)
 		first, err := penstock.Step(ctx, "order", returning(order))
-		return first == order, errors.Join(err, s.once(errReplay))
+		return first == order, errors.Join(joined, err, s.once(errReplay))
 	})
-}
-
-func startWait(ctx context.Context, name string) <-chan error {
-	ended := make(chan error, 1)
-	go func() {
-		_, err := penstock.WaitForSignal[any](ctx, name, penstock.SignalOptions{Signal: "go"})
-		ended <- err
-	}()
-	return ended
-}
-
-// beat lets a step win a race against a wait, which nobody cancels.
-func (s *script) beat(ctx context.Context, wait <-chan error, name string) error {
-	ended := make(chan error, 1)
-	go func() { ended <- s.step(ctx, name, nil) }()
-	select {
-	case err := <-wait:
-		return fmt.Errorf("the wait has won: %w", err)
-	case err := <-ended:
-		return err
-	}
 }
 
 func (s *script) signal(ctx context.Context) error {
@@ -56,29 +35,21 @@ func (s *script) signal(ctx context.Context) error {
 	return err
 }
 
-func TestAStepThatLostARaceTakesNoSignal(t *testing.T) {
+func TestAWaitThatABranchHasCancelledTakesNoSignal(t *testing.T) {
 	expectScript(t, "completed 7", "a", func(ctx context.Context, s *script) (any, error) {
-		if err := errors.Join(s.beat(ctx, startWait(ctx, "loser"), "a"), s.signal(ctx), penstock.Sleep(ctx, "nap", 0)); err != nil {
+		race, cancel := context.WithCancel(ctx)
+		defer cancel()
+		lost := inParallel(waitFor("loser", "go"), func(ctx context.Context, s *script) error {
+			defer cancel()
+			return s.step(ctx, "a", nil)
+		})(race, s)
+		if !errors.Is(lost, context.Canceled) {
+			return nil, lost
+		}
+		if err := errors.Join(s.signal(ctx), penstock.Sleep(ctx, "nap", 0), s.once(errReplay)); err != nil {
 			return nil, err
 		}
 		return penstock.WaitForSignal[int](ctx, "go", penstock.SignalOptions{Timeout: -1})
-	})
-}
-
-func TestAStepThatLostARaceSuspendsNothingAndCanBeAwaitedAgain(t *testing.T) {
-	expectScript(t, "completed 1", "ab", func(ctx context.Context, s *script) (any, error) {
-		wait := startWait(ctx, "hoisted")
-		err := errors.Join(s.beat(ctx, wait, "a"), s.beat(ctx, wait, "b"))
-		time.Sleep(20 * time.Millisecond) // stands for I/O outside steps
-		return s.run, errors.Join(err, s.signal(ctx), <-wait)
-	})
-}
-
-func TestABackgroundStepDoesNotStrandAHandlerThatWaitsForATimer(t *testing.T) {
-	expectScript(t, "completed 1", "a", func(ctx context.Context, s *script) (any, error) {
-		startWait(ctx, "background")
-		<-time.After(20 * time.Millisecond)
-		return 1, s.step(ctx, "a", nil)
 	})
 }
 
@@ -109,7 +80,7 @@ func TestReplayedStepsKeepFollowUpsAndRepeatNoLogLine(t *testing.T) {
 				task.Log(name)
 				_, _ = penstock.Step(ctx, name, func(ctx context.Context) (string, error) {
 					task.Log("+")
-					err := joinGoroutines(ctx, func(context.Context) error { return task.EnqueueTask(next.With(name)) })
+					err := <-async(func() error { return task.EnqueueTask(next.With(name)) })
 					return strings.Repeat("x", 900_000), errors.Join(err, failure)
 				})
 				if _, err := penstock.Call(ctx, "pack"+name, Pack, name); err != nil {
@@ -145,93 +116,5 @@ func TestADeferStepIsStoredAfterACancellation(t *testing.T) {
 	steps := must(client.GetWorkflow(ctx, task.ID))(t).Steps
 	if len(steps) != 1 || steps[0].Kind != "defer" || must(Refund.Result(ctx, client, steps[0].TaskID))(t) != "refunded r" {
 		t.Errorf("got %+v", steps)
-	}
-}
-
-func TestADeadlineAroundAWaitingStepCausesAWarning(t *testing.T) {
-	output := &logBook{}
-	worker := penstock.NewWorker(penstock.WorkerOptions{Logger: slog.New(slog.NewTextHandler(output, nil))})
-	durableTask.Handle(worker, func(ctx context.Context, _ *penstock.Task, _ penstock.None) (any, error) {
-		ctx, cancel := context.WithTimeout(ctx, time.Hour)
-		defer cancel()
-		return penstock.WaitForSignal[any](ctx, "go")
-	})
-	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
-	queue.Work(worker)
-	must(durableTask.Enqueue(t.Context(), queue.Client(), penstock.None{}))(t)
-	if !strings.Contains(output.text.String(), "use Select with After") {
-		t.Errorf("logged %q", output.text.String())
-	}
-}
-
-// slowTimer fires after many short sleeps, so that a stalled process does not skip the time before it.
-func slowTimer() <-chan struct{} {
-	fired := make(chan struct{})
-	go func() {
-		defer close(fired)
-		for range 20 {
-			time.Sleep(20 * time.Millisecond)
-		}
-	}()
-	return fired
-}
-
-func TestATimerBeatsAStepAgainIfTheHandlerThenAwaitsIt(t *testing.T) {
-	expectScript(t, `completed "timer"`, "", func(ctx context.Context, s *script) (any, error) {
-		ended, release := make(chan error, 1), make(chan int)
-		go func() {
-			_, err := penstock.Step(ctx, "slow", func(context.Context) (int, error) { return <-release, nil })
-			ended <- err
-		}()
-		select {
-		case err := <-ended:
-			return "step", err
-		case <-slowTimer():
-		}
-		close(release)
-		return "timer", errors.Join(<-ended, s.once(errReplay))
-	})
-}
-
-func TestAStepThatLostARaceAndTakesASignalCausesAWarning(t *testing.T) {
-	t.Parallel()
-	warned := make(chan string, 9)
-	options := &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: func(_ []string, attr slog.Attr) slog.Attr {
-		if strings.Contains(attr.Value.String(), "lost a race") {
-			warned <- attr.Value.String()
-		}
-		return attr
-	}}
-	worker := penstock.NewWorker(penstock.WorkerOptions{Logger: slog.New(slog.NewTextHandler(&logBook{}, options))})
-	s := &script{backend: penstocktest.Start(t)}
-	runDurable(t, s.backend, worker, "completed .*loser.*use Select.*", func(ctx context.Context) (any, error) {
-		if err := errors.Join(s.beat(ctx, startWait(ctx, "loser"), "a"), s.signal(ctx)); err != nil {
-			return nil, err
-		}
-		select {
-		case warning := <-warned:
-			return warning, nil
-		case <-time.After(20 * time.Second):
-			return "no warning", nil
-		}
-	})
-}
-
-func TestATimerBesideAWaitingStepCausesAWarning(t *testing.T) {
-	output := &logBook{}
-	worker := penstock.NewWorker(penstock.WorkerOptions{Logger: slog.New(slog.NewTextHandler(output, nil))})
-	durableTask.Handle(worker, func(ctx context.Context, _ *penstock.Task, _ penstock.None) (any, error) {
-		select {
-		case err := <-startWait(ctx, "approval"):
-			return nil, err
-		case <-time.After(time.Hour):
-			return "late", nil
-		}
-	})
-	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
-	queue.Work(worker)
-	must(durableTask.Enqueue(t.Context(), queue.Client(), penstock.None{}))(t)
-	if !strings.Contains(output.text.String(), "time.After") {
-		t.Errorf("logged %q", output.text.String())
 	}
 }

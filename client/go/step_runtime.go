@@ -1,8 +1,8 @@
 package penstock
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -16,12 +16,9 @@ import (
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
 	"penstock.internal/penstock/internal/token"
-	"penstock.internal/penstock/internal/warning"
 )
 
 const stepCallTimeout = 30 * time.Second // of one try
-
-type stepBodyKey struct{} // the *Task whose step body is running
 
 // A stepScope is a call of a step, with its task.
 type stepScope struct {
@@ -36,7 +33,10 @@ func (t *Task) context() *taskContext { return t.run.Value.(*taskContext) }
 func (t *Task) journal() *durable.Journal {
 	run := t.context()
 	if run.journal.Load() == nil {
-		run.journal.CompareAndSwap(nil, durable.NewJournal(run, stepHost{t, run}, t.run.Delivery, run.start))
+		// A held wait would delay the other tasks of a batch. The handler of penstocktest.NewAttempt has no function.
+		handler := t.worker.handlers[t.run.Delivery.Spec.Type]
+		options := durable.Options{Start: run.start, Drain: t.worker.drain, MayHold: handler.single != nil, AnyGoroutine: handler.single == nil && handler.batch == nil}
+		run.journal.CompareAndSwap(nil, durable.NewJournal(run, stepHost{t}, t.run.Delivery, options))
 	}
 	return run.journal.Load()
 }
@@ -50,26 +50,29 @@ func taskForSteps(ctx context.Context) (*Task, error) {
 }
 
 // beginStep fails if no step may start with this context. Otherwise, the caller must call End.
-func beginStep(ctx context.Context, name string, kind pb.StepKind) (stepScope, error) {
+func beginStep(ctx context.Context, spec durable.Spec) (stepScope, error) {
 	task, err := taskForSteps(ctx)
 	if err != nil {
 		return stepScope{}, err
 	}
 	journal := task.journal()
-	if ctx.Value(stepBodyKey{}) == task {
-		return stepScope{}, journal.Reject(name, durable.Nested)
-	}
-	call, err := journal.Begin(ctx, name, kind, task.addsDeadline(ctx))
+	spec.HasDeadline = task.addsDeadline(ctx)
+	call, err := journal.Begin(ctx, spec)
 	return stepScope{call, task, journal}, err
 }
 
 // addsDeadline reports whether a context has a deadline that the handler's own does not have.
 func (t *Task) addsDeadline(ctx context.Context) bool {
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	deadline, limited := ctx.Deadline()
-	own, _ := orDefault(t.ctx, ctx).Deadline()
-	return limited && !deadline.Equal(own)
+	given := orDefault(t.ctx, ctx)
+	t.mu.Unlock()
+	for { // another branch may restart the run timeout meanwhile
+		own, _ := given.Deadline()
+		deadline, limited := ctx.Deadline()
+		if again, _ := given.Deadline(); again.Equal(own) {
+			return limited && !deadline.Equal(own)
+		}
+	}
 }
 
 func (s stepScope) create(request *pb.ApplyStepRequest) error {
@@ -78,27 +81,24 @@ func (s stepScope) create(request *pb.ApplyStepRequest) error {
 }
 
 // awaitStep runs a step that the broker ends. send creates or extends it, and read copies what it needs from the outcome.
-func awaitStep(ctx context.Context, name string, kind pb.StepKind, send func(stepScope) error, read func(stepScope, *pb.Step)) error {
-	s, err := beginStep(ctx, name, kind)
+func awaitStep(ctx context.Context, spec durable.Spec, send func(stepScope) error, read func(stepScope, *pb.Step)) error {
+	s, err := beginStep(ctx, spec)
 	if err != nil {
 		return err
 	}
 	defer s.End()
-	if s.IsNew() {
-		if err := s.checkContext(ctx); err != nil {
-			return err
-		}
-		if err := s.Prepare(); err != nil {
-			return err
-		}
-		if err := s.checkContext(ctx); err != nil { // Prepare may have waited
-			return err
+	switch {
+	case s.IsNew() && ctx.Err() != nil:
+		err = context.Cause(ctx)
+	case spec.Kind == pb.StepKind_STEP_KIND_MAP:
+		err = send(s)
+	case s.IsNew():
+		if err = s.AwaitTurn(); err == nil {
+			err = send(s)
 		}
 	}
-	if s.IsNew() || kind == pb.StepKind_STEP_KIND_MAP {
-		if err := send(s); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
 	step, err := s.Await()
 	if err != nil {
@@ -106,7 +106,7 @@ func awaitStep(ctx context.Context, name string, kind pb.StepKind, send func(ste
 	}
 	read(s, step)
 	if step.State != pb.StepState_STEP_STATE_COMPLETED {
-		err = newChildError(name, step.TaskId, step.Error)
+		err = newChildError(spec.Name, step.TaskId, step.Error)
 	}
 	if step.State == pb.StepState_STEP_STATE_FAILED {
 		s.Fail(&durable.Failure{Err: err})
@@ -114,35 +114,32 @@ func awaitStep(ctx context.Context, name string, kind pb.StepKind, send func(ste
 	return err
 }
 
-// checkContext keeps a wait from starting after its context has ended. A replay is faster and would meet a deadline that
-// this run has missed, so the miss is stored as a failed step.
-func (s stepScope) checkContext(ctx context.Context) error {
-	marker := s.Name + "/$deadline"
-	if len(marker) <= 256 && (errors.Is(ctx.Err(), context.DeadlineExceeded) || s.journal.HasOutcome(marker)) {
-		_, err := runStep(ctx, marker, nil, RunOptions{})
-		return err
-	}
-	return context.Cause(ctx)
-}
-
 // settleSteps waits for the steps in flight, and returns the error that decides the outcome of the run.
-func settleSteps(run *taskContext, journal *durable.Journal, returned error) error {
-	decided := findError[*decision](returned)
-	final := returned == nil || decided != nil && decided.kind == reject
-	ending := journal.Close(final, func(ofStep error) bool { return includesError(returned, ofStep) })
-	run.task.countStrayBodies(journal.RunningBodies())
+func (t *Task) settleSteps(returned error) error {
+	journal, run := t.journal(), t.context()
+	ending := journal.Close(func(ofStep error) bool { return includesError(returned, ofStep) })
+	t.countStrayBodies(journal.RunningBodies())
 	switch {
-	case journal.Err() != nil:
-		return journal.Err()
-	case ending.Rerun:
-		return Snooze(0)
+	case ending.Drained:
+		return Release()
 	case ending.Awaited != nil:
-		run.checkSuspension()
 		return &decision{kind: suspend, steps: ending.Awaited}
-	case ending.Failure != nil && run.Err() == nil:
-		return explainFailure(returned, ending.Failure)
+	case ending.Halt != nil:
+		return ending.Halt
+	case returned == nil:
+		return journal.CheckEnd(nil)
+	case run.Err() != nil:
+		return returned
 	}
-	return returned
+	explained := returned
+	if ending.Failure != nil {
+		explained = explainFailure(returned, ending.Failure)
+	}
+	if decided := findError[*decision](explained); decided != nil && (decided.kind != reject || decided.stop != 0) {
+		return explained
+	}
+	text, _ := errorText(returned)
+	return cmp.Or(journal.CheckEnd(&text), explained)
 }
 
 // countStrayBodies treats the bodies that outlast the handler like a handler that has timed out.
@@ -164,17 +161,29 @@ func (t *Task) countStrayBodies(bodies []*durable.Body) {
 	}()
 }
 
-// A stepHost makes the step calls of one run. They use the run's context, so that a context derived by the handler cannot
-// discard the result of a finished body.
-type stepHost struct {
-	task *Task
-	run  context.Context
-}
+// A stepHost serves the journal of one run.
+type stepHost struct{ task *Task }
 
 func (h stepHost) Log(at time.Time, text string) { h.task.sendLog(at, text) }
 
-func (h stepHost) Warn(code warning.Code, step, problem string) {
-	h.task.warn(code, fmt.Sprintf("step %q: %s", step, problem))
+func (h stepHost) Cancel(cause error) { h.task.context().end(cause) }
+
+func (h stepHost) RestartTimeout(timeout time.Duration) {
+	w := h.task.worker
+	w.tell(func(core *session.Core) {
+		if core.RestartTimeout(h.task.run, timeout, w.now()) {
+			h.task.context().restart(timeout)
+		}
+	})
+}
+
+// Stop makes a mismatch match ErrSuspended, because the workflow has not failed and continues later.
+func (h stepHost) Stop(reason pb.StopReason, step, problem string) error {
+	err := &Error{Message: fmt.Sprintf("step %q: %s", step, problem), code: codes.FailedPrecondition, kind: ErrSuspended}
+	if reason == pb.StopReason_STOP_REASON_INVALID_STEP {
+		err.code, err.kind = codes.InvalidArgument, ErrInvalid
+	}
+	return &decision{err: err, kind: reject, stop: reason, step: step}
 }
 
 func (h stepHost) Output() *output.Stream {
@@ -190,8 +199,8 @@ func (h stepHost) ReportCost(unit string, amount uint64) {
 	}
 }
 
-func (h stepHost) Call(method string, request, response proto.Message) error {
-	return h.task.worker.call(h.run, method, request, response)
+func (h stepHost) Call(ctx context.Context, method string, request, response proto.Message) error {
+	return h.task.worker.call(ctx, method, request, response)
 }
 
 // call retries an idempotent RPC through outages, overload and failures of the token function, until the context ends or
@@ -219,16 +228,9 @@ func (w *Worker) call(ctx context.Context, method string, request, response prot
 }
 
 func (h stepHost) Abort(err error) error {
-	switch code := status.Code(err); {
-	case h.run.Err() != nil:
-		return context.Cause(h.run)
-	case err == ErrSuspended:
-		return &decision{err: err, kind: snooze}
-	case code == codes.Aborted:
+	if status.Code(err) == codes.Aborted {
 		h.task.loseLease()
 		return ErrLeaseLost
-	case code == codes.InvalidArgument, code == codes.FailedPrecondition, code == codes.Unimplemented, rpc.MessageLimit(err) > 0:
-		return Reject(fromStatus(err))
 	}
 	return fromStatus(err)
 }

@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -30,15 +29,24 @@ func onBothBackends(t *testing.T, test func(*testing.T, testBackend)) {
 	t.Run("broker", func(t *testing.T) { test(t, penstocktest.Start(t)) })
 }
 
-// runDurable runs a handler to its end, and matches "completed RESULT" or "DEAD_REASON ERROR" against a pattern.
+// runDurable runs a handler to its end, and matches "completed RESULT", "DEAD_REASON ERROR" or "stopped REASON STEP: MESSAGE"
+// against a pattern.
 func runDurable(t *testing.T, backend testBackend, worker *penstock.Worker, want string, handle func(context.Context) (any, error), options ...penstock.TaskOption) {
 	t.Helper()
 	durableTask.Handle(worker, func(ctx context.Context, _ *penstock.Task, _ penstock.None) (any, error) { return handle(ctx) })
 	backend.Work(worker)
 	client := backend.Client()
-	task := must(client.Wait(t.Context(), must(durableTask.Enqueue(t.Context(), client, penstock.None{}, options...))(t)))(t)
+	id := must(durableTask.Enqueue(t.Context(), client, penstock.None{}, options...))(t)
+	var task *penstock.TaskInfo
+	eventually(func() bool {
+		task = must(client.Get(t.Context(), id))(t)
+		_, offline := backend.(*penstocktest.Queue)
+		return offline || task.State.Finished() || task.Stop != nil
+	})
 	got := fmt.Sprintf("%s %s", task.State, task.Result)
-	if task.State == penstock.Dead {
+	if task.Stop != nil {
+		got = fmt.Sprintf("stopped %s %s: %s", task.Stop.Reason, task.Stop.Step, task.Stop.Message)
+	} else if task.State == penstock.Dead {
 		got = fmt.Sprintf("%s %s", task.DeadReason, task.LastError())
 	}
 	if !regexp.MustCompile("^" + want + "$").MatchString(got) {
@@ -89,23 +97,6 @@ func TestAttemptRunsStepsAndRecordsChildren(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	attempt.AssertEnqueued(Pack.With("pen"))
-}
-
-func TestStepsWorkOnPlainGoroutines(t *testing.T) {
-	expectDurable(t, `completed \[1,2,3\]`, func(ctx context.Context) (any, error) {
-		var group sync.WaitGroup
-		weights, errs := make([]int, 3), make([]error, 3)
-		for i, name := range []string{"a", "bb", "ccc"} {
-			group.Go(func() {
-				item, err := penstock.Step(ctx, name, returning(name))
-				if errs[i] = err; err == nil {
-					weights[i], errs[i] = penstock.Call(ctx, "pack "+name, Pack, item)
-				}
-			})
-		}
-		group.Wait()
-		return weights, errors.Join(errs...)
-	})
 }
 
 func TestAWaitingStepDoesNotHideThePanicOfAnotherBranch(t *testing.T) {

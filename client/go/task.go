@@ -209,12 +209,27 @@ func (t *Task) EnqueueTask(task NewTask) error {
 	t.mu.Lock()
 	ctx := orDefault(t.ctx, context.Background())
 	t.mu.Unlock()
+	return t.enqueue(ctx, task, false)
+}
+
+// EnqueueContext is EnqueueTask for the branches of Parallel and their steps. The context says which body, if any, stores
+// the task. EnqueueTask fails while a body runs beside other code, because it cannot tell.
+func (t *Task) EnqueueContext(ctx context.Context, task NewTask) error {
+	return t.enqueue(ctx, task, true)
+}
+
+// enqueue adds a follow-up task. isCallers says that ctx comes from the caller, and so identifies its body or branch.
+func (t *Task) enqueue(ctx context.Context, task NewTask, isCallers bool) error {
+	var caller context.Context
+	if isCallers {
+		caller = ctx
+	}
 	if t.worker == nil || len(t.worker.options.EnqueueMiddleware) == 0 {
-		return t.addFollowUp(ctx, task)
+		return t.addFollowUp(ctx, caller, task)
 	}
 	_, err := enqueueThrough(ctx, t.worker.options.EnqueueMiddleware, []NewTask{task}, func(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
 		for _, task := range tasks {
-			if err := t.addFollowUp(ctx, task); err != nil {
+			if err := t.addFollowUp(ctx, caller, task); err != nil {
 				return nil, err
 			}
 		}
@@ -229,7 +244,7 @@ func (t *Task) setContext(ctx context.Context) {
 	t.ctx = ctx
 }
 
-func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
+func (t *Task) addFollowUp(ctx, caller context.Context, task NewTask) error {
 	spec, err := task.spec()
 	if err != nil {
 		return err
@@ -246,7 +261,7 @@ func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
 		return err
 	}
 	if t.run != nil && t.context().journal.Load() != nil {
-		if captured, err := t.journal().CaptureFollowUp(spec); err == durable.ErrTooManyFollowUps {
+		if captured, err := t.journal().CaptureFollowUp(caller, spec); err == durable.ErrTooManyFollowUps {
 			return invalidBecause("task", Reject(err))
 		} else if err != nil {
 			return invalidBecause("task", err)

@@ -12,7 +12,7 @@ type State string
 // The states of a task.
 const (
 	Scheduled State = "scheduled" // due later
-	Blocked   State = "blocked"   // a workflow that waits for children, a sleep or a signal
+	Blocked   State = "blocked"   // a workflow that waits for children, a sleep or a signal, or is stopped
 	Available State = "available" // waits for a worker
 	Running   State = "running"
 	Retryable State = "retryable" // waits for its next attempt
@@ -117,8 +117,8 @@ type Attempt struct {
 	Worker    string
 	StartTime time.Time
 	EndTime   time.Time    // zero: it runs
-	Outcome   string       // completed, failed, snoozed, released, lost or cancelled; empty while it runs
-	Error     *TaskFailure // set if it failed, was lost or was cancelled
+	Outcome   string       // completed, failed, snoozed, released, lost, cancelled or stopped; empty while it runs
+	Error     *TaskFailure // set if it failed, was lost, was cancelled or stopped its workflow
 }
 
 // Progress is how far a running task is, in its handler's words.
@@ -168,6 +168,17 @@ type TaskInfo struct {
 	DeadLetterSource  string // the queue from which the task was dead-lettered
 	SupersededBy      string // for a dead or dead-lettered task: the newer task with its unique key, which prevents a redrive
 	OutputEntries     uint64 // the last position of its output stream
+
+	Release string        // to which an unfinished or dead durable handler is pinned
+	Stop    *WorkflowStop // nil unless a durable handler is stopped
+}
+
+// A WorkflowStop says why a worker's code cannot continue a durable handler. The workflow keeps its steps and children.
+type WorkflowStop struct {
+	Reason  string // mismatch, which the broker tries again by itself, or invalid_step, which waits for a retry
+	Step    string
+	Message string
+	Time    time.Time // when it first stopped since its last progress
 }
 
 // LastError is why the last attempt that failed did so; nil: none has.
@@ -263,6 +274,10 @@ type TaskFilter struct {
 	SearchPayloads bool
 	// UniqueKey selects the tasks with this unique key, whether or not they still hold it.
 	UniqueKey string
+	// Release selects the workflows that are pinned to this release.
+	Release string
+	// Stopped selects only workflows with TaskInfo.Stop.
+	Stopped bool
 }
 
 // A TaskPage is a part of a list.

@@ -20,7 +20,6 @@ import (
 	"penstock.internal/penstock/internal/output"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
-	"penstock.internal/penstock/internal/warning"
 )
 
 // WorkerOptions of a worker.
@@ -39,6 +38,11 @@ type WorkerOptions struct {
 	Name string
 	// Version of the program, shown to operators.
 	Version string
+	// Release names this version of the code. A workflow whose first step the worker stores continues only on workers of
+	// this release. Default: PENSTOCK_RELEASE, or none.
+	Release string
+	// Retiring takes only the tasks that are pinned to Release. Default: PENSTOCK_RETIRING.
+	Retiring bool
 	// Labels are what this worker is or has, for instance "gpu": "yes". Tasks may ask for them; see WorkerLabels.
 	Labels map[string]string
 	// Prefetch is how many tasks the worker takes beyond its free slots, so that a slot need not wait for the broker.
@@ -77,7 +81,8 @@ type Worker struct {
 	token      func() Token // not in options, where package fmt would print it
 	connection rpc.Options
 	route      *rpc.Route
-	warnings   *warning.Log
+	drain      context.Context // ends when the worker starts to drain
+	onDrain    context.CancelFunc
 	handlers   map[string]*handler
 	middleware []Middleware
 	queues     []string // of its Definitions
@@ -127,10 +132,11 @@ type Worker struct {
 func NewWorker(options WorkerOptions) *Worker {
 	token := options.Token
 	options.Token = ""
+	drain, onDrain := context.WithCancel(context.Background())
 	return &Worker{
 		options: options, token: func() Token { return token }, handlers: map[string]*handler{}, start: time.Now(),
 		wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), ended: make(chan struct{}), senders: map[string]*output.Sender{},
-		slots: orDefault(options.Concurrency, defaultConcurrency), stopHealth: func() {}, warnings: &warning.Log{Logger: options.Logger},
+		slots: orDefault(options.Concurrency, defaultConcurrency), stopHealth: func() {}, drain: drain, onDrain: onDrain,
 	}
 }
 
@@ -239,7 +245,7 @@ func (w *Worker) prepare() (session.Options, error) {
 	}
 	return session.Options{
 		Concurrency: o.Concurrency, Prefetch: prefetch, PrefetchMax: most, KeepPrefetched: o.Prefetch != 0,
-		Lease: o.Lease, Types: types, OnFailure: w.onFailure, OnSettled: w.onSettled, OnGiveUp: w.abortReports,
+		Lease: o.Lease, Types: types, OnFailure: w.onFailure, OnSettled: w.onSettled, OnGiveUp: w.abortReports, OnDrain: w.onDrain,
 	}, w.checkPeriodic()
 }
 
@@ -328,6 +334,9 @@ func (w *Worker) launch(ctx context.Context, getenv environment) error {
 	if err != nil {
 		return err
 	}
+	if err := w.options.resolveRelease(getenv); err != nil {
+		return err
+	}
 	settings := ClientOptions{
 		Endpoint: w.options.Endpoint, TLS: w.options.TLS, Token: w.token(), TokenFile: w.options.TokenFile, TokenSource: w.options.TokenSource,
 		Logger: w.options.Logger,
@@ -410,7 +419,8 @@ func (w *Worker) Running() int {
 	return w.core.Running()
 }
 
-// Drain takes no more tasks, and returns at once. Those that run are finished.
+// Drain takes no more tasks, and returns at once. Running handlers finish, but a durable one is released before
+// its next Step.
 func (w *Worker) Drain() {
 	w.mu.Lock()
 	if w.startup != nil {

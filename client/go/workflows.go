@@ -113,7 +113,7 @@ func (c *Client) getWorkflow(ctx context.Context, request *pb.GetWorkflowRequest
 }
 
 // RetryWorkflow retries a dead workflow and keeps its completed steps. Unless fromStep is empty, that step and all later
-// ones run again. The call is not idempotent, so it fails with ErrUnavailable if its response is lost.
+// ones run again. It also replays a stopped workflow now. The call is not idempotent, so it fails with ErrUnavailable if its response is lost.
 func (c *Client) RetryWorkflow(ctx context.Context, id, fromStep string) error {
 	request := &pb.RetryWorkflowRequest{TaskId: id, FromStep: fromStep}
 	_, err := askUnless[pb.RetryWorkflowResponse](ctx, c, "WorkflowService/RetryWorkflow", request, true)

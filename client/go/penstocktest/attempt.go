@@ -46,10 +46,9 @@ func NewAttempt(tb testing.TB, newTask penstock.NewTask) *Attempt {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	base, cancel := context.WithCancelCause(tb.Context())
 	id, store := rand.Text(), newStore(false)
 	store.byID[id] = &task{Task: &pb.Task{TaskId: id, Spec: spec}}
-	ctx, take := library.NewTask(base, &pb.Delivery{
+	ctx, cancel, take := library.NewTask(tb.Context(), &pb.Delivery{
 		TaskId: id, FencingToken: 1, Attempt: 1, MaxAttempts: maxAttempts(spec),
 		CreateTime: timestamppb.Now(), Spec: spec, RunTimeout: spec.RunTimeout,
 	}, store)

@@ -84,7 +84,7 @@ func (s *store) dispatch() (bridge.Runner, []*pb.Delivery, error) {
 		deliveries = append(deliveries, proto.Clone(&pb.Delivery{
 			TaskId: t.TaskId, FencingToken: s.token, Attempt: t.Attempt, MaxAttempts: t.MaxAttempts,
 			CreateTime: t.CreateTime, Spec: t.Spec, RunTimeout: t.Spec.RunTimeout, Checkpoint: t.Checkpoint,
-			HasSteps: len(t.steps) > 0, FollowUps: t.followUps,
+			HasSteps: len(t.steps) > 0, FirstStep: t.firstStep(), FollowUps: t.followUps,
 		}).(*pb.Delivery))
 	}
 	return runner, deliveries, nil
@@ -147,6 +147,9 @@ func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
 		t.Result, t.ResultContentType = outcome.Completed.Result, outcome.Completed.ContentType
 	case *pb.TaskOutcome_Failed_:
 		attempt.Outcome, attempt.Error = pb.AttemptOutcome_ATTEMPT_OUTCOME_FAILED, outcome.Failed.Error
+		if failed := outcome.Failed; t.isStoppedBy(failed.Stop) { // no later release can resume it here, so it is dead as well
+			t.Stop = &pb.WorkflowStop{Reason: failed.Stop, Step: failed.Step, Message: failed.Error.Message, Time: attempt.EndTime}
+		}
 		if outcome.Failed.ChildFailed {
 			t.State, t.EndTime, t.DeadReason = pb.TaskState_TASK_STATE_DEAD, attempt.EndTime, pb.DeadReason_DEAD_REASON_CHILD_FAILED
 		} else if outcome.Failed.Reject {
@@ -162,4 +165,12 @@ func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
 		attempt.Outcome = pb.AttemptOutcome_ATTEMPT_OUTCOME_RELEASED
 		t.Attempt--
 	}
+}
+
+// isStoppedBy reports whether the broker would stop the task instead of rejecting it.
+func (t *task) isStoppedBy(reason pb.StopReason) bool {
+	if reason == pb.StopReason_STOP_REASON_INVALID_STEP {
+		return t.Spec.Parent != nil || slices.ContainsFunc(t.steps, func(one *step) bool { return one.Kind != pb.StepKind_STEP_KIND_RUN })
+	}
+	return reason != 0
 }

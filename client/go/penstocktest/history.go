@@ -9,24 +9,37 @@ import (
 )
 
 func (j *journal) history() *pb.StepHistory {
-	return &pb.StepHistory{LastSequence: j.sequence, SignalAvailable: slices.ContainsFunc(j.steps, j.hasSignal)}
+	return &pb.StepHistory{LastSequence: j.sequence, SignalAvailable: slices.ContainsFunc(j.steps, j.hasSignal), StepsLeft: uint32(stepsMax - len(j.steps))}
 }
 
 // workerSteps returns the steps from a sequence on, without the cases of selects.
 func (j *journal) workerSteps(from uint32) (steps []*pb.Step) {
 	for _, one := range j.steps {
 		if one.owner == nil && one.Sequence >= from {
+			one.Required = one.State != stepPending
 			steps = append(steps, one.Step)
 		}
 	}
 	return steps
 }
 
-// forgetFailures lets the next run repeat the bodies whose failures are not final.
+// firstStep returns the first step that a replay must call, if any.
+func (j *journal) firstStep() string {
+	if at := slices.IndexFunc(j.steps, func(one *step) bool { return one.State != stepPending }); at >= 0 {
+		return j.steps[at].Name
+	}
+	return ""
+}
+
+// forgetFailures lets the next run repeat the bodies whose failures are not final, except those that start only once.
 func (j *journal) forgetFailures() {
 	for _, one := range j.steps {
 		if one.Kind == pb.StepKind_STEP_KIND_RUN && one.State == stepFailed && !one.Handled && !one.exhausted {
 			one.State, one.Sequence = stepPending, 0
+		}
+		if one.once {
+			one.State, one.Result, one.Error = stepFailed, nil, &pb.TaskError{Type: "interrupted"}
+			one.once, one.exhausted, one.Attempts = false, true, 1
 		}
 	}
 }

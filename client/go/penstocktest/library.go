@@ -16,8 +16,8 @@ var library = bridge.Library.(interface {
 	Encode(task penstock.NewTask) (*pb.TaskSpec, error)
 	NewClient(backend bridge.Backend) *penstock.Client
 	NewRunner(ctx context.Context, worker *penstock.Worker, backend bridge.Backend) (bridge.Runner, error)
-	// NewTask returns a handler's context, and a function that takes the reports since its last call.
-	NewTask(ctx context.Context, delivery *pb.Delivery, backend bridge.Backend) (context.Context, func() *pb.WorkRequest)
+	// NewTask returns a handler's context, its cancel function, and a function that takes the reports since its last call.
+	NewTask(ctx context.Context, delivery *pb.Delivery, backend bridge.Backend) (context.Context, context.CancelCauseFunc, func() *pb.WorkRequest)
 	// Flush waits until the task's output has reached the backend, and returns its reported costs.
 	Flush(task *penstock.Task) (map[string]int64, error)
 	FollowUps(task *penstock.Task) []*pb.TaskSpec

@@ -27,6 +27,7 @@ type journal struct {
 	steps     []*step
 	signals   []*pb.SignalTaskRequest // unread
 	awaited   []string
+	patches   []string
 	sequence  uint32       // the last one
 	suspended *uint32      // the sequence at the last suspension
 	ending    pb.TaskState // the final state, while deferred tasks run
@@ -38,6 +39,7 @@ type step struct {
 	children    []*task
 	maxFailures uint32
 	exhausted   bool
+	once        bool  // its body has started, and must not start again
 	owner       *step // the select of a case
 	deferred    *pb.TaskSpec
 }
@@ -59,10 +61,13 @@ func (s *store) callWorkflow(method string, request, response proto.Message) err
 	s.updateSteps(t)
 	switch request := request.(type) {
 	case *pb.ReadStepsRequest:
-		proto.Merge(response, &pb.ReadStepsResponse{Steps: t.workerSteps(0), History: t.history(), SuspendedSequence: t.suspended})
+		proto.Merge(response, &pb.ReadStepsResponse{Steps: t.workerSteps(0), History: t.history(), SuspendedSequence: t.suspended, Patches: t.patches})
 	case *pb.GetWorkflowRequest:
 		return t.show(request, response)
 	case *pb.ApplyStepRequest:
+		if request.GetRun().GetCool() != 0 {
+			return bridge.Unsupported("cooldowns")
+		}
 		for _, name := range request.Handled {
 			t.step(name).Handled = true
 		}
@@ -77,7 +82,12 @@ func (s *store) callWorkflow(method string, request, response proto.Message) err
 			return err
 		}
 		s.updateSteps(t)
-		proto.Merge(response, &pb.ApplyStepResponse{Step: t.step(request.Name).Step, History: t.history()})
+		t.patches = append(t.patches, request.Patches...)
+		applied := &pb.ApplyStepResponse{Step: t.step(request.Name).Step, History: t.history()}
+		if makesProgress(request) {
+			applied.RunTimeout = t.Spec.RunTimeout
+		}
+		proto.Merge(response, applied)
 	case *pb.ReadStepResultsRequest:
 		for _, child := range t.step(request.Step).children {
 			proto.Merge(response, &pb.ReadStepResultsResponse{Children: []*pb.StepChild{resultOf(child)}})
@@ -117,19 +127,27 @@ func (s *store) target(method string, request proto.Message) (*task, error) {
 	return nil, status.Errorf(codes.NotFound, "task %s not found", named.GetTaskId())
 }
 
+func makesProgress(request *pb.ApplyStepRequest) bool {
+	return request.GetStart() == nil && request.GetRun().GetError() == nil
+}
+
 func (s *store) applyStep(t *task, request *pb.ApplyStepRequest) error {
+	if renamed := t.step(request.GetSignal().GetReplaces()); renamed != nil {
+		renamed.Name = request.Name
+		return nil
+	}
 	one := t.step(request.Name)
 	if one == nil {
 		one = &step{Step: &pb.Step{Name: request.Name, State: stepRunning, StartTime: s.now()}}
 		t.steps, t.IsWorkflow = append(t.steps, one), true
 	}
 	one.Origin = cmp.Or(one.Origin, request.Origin)
-	if request.GetStart() == nil && request.GetRun().GetError() == nil {
+	if makesProgress(request) {
 		t.Attempt = 1
 	}
 	switch action := request.Action.(type) {
 	case *pb.ApplyStepRequest_Start_:
-		one.Kind, one.State = pb.StepKind_STEP_KIND_RUN, stepPending
+		one.Kind, one.State, one.once = pb.StepKind_STEP_KIND_RUN, stepPending, action.Start.Once
 	case *pb.ApplyStepRequest_Run_:
 		one.storeRun(action.Run)
 		one.EndTime = s.now()
@@ -183,7 +201,7 @@ func (s *store) addChild(parent *task, of *step, spec *pb.TaskSpec, index *uint3
 
 // storeRun ignores the backoff, like the retries of tasks.
 func (s *step) storeRun(run *pb.ApplyStepRequest_Run) {
-	s.Kind, s.State = pb.StepKind_STEP_KIND_RUN, stepCompleted
+	s.Kind, s.State, s.once = pb.StepKind_STEP_KIND_RUN, stepCompleted, false
 	s.Result, s.Error, s.FollowUps = run.Result, run.Error, run.FollowUps
 	if run.Error != nil {
 		s.State = stepFailed
@@ -210,7 +228,8 @@ func (s *store) addCases(t *task, owner *step, cases []*pb.ApplyStepRequest_Sele
 		if err := s.applyStep(t, request); err != nil {
 			return err
 		}
-		t.step(request.Name).owner = owner
+		added := t.step(request.Name)
+		added.owner, owner.Cases = owner, append(owner.Cases, &pb.Step_Case{Name: one.Name, Kind: added.Kind, Type: added.Type})
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 const (
 	defaultMaxAttempts = 20
 	defaultPriority    = 5
+	stepsMax           = 1000
 	payloadBytesMax    = 1 << 20
 	messageBytesMax    = 4 << 20
 )

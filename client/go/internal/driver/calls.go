@@ -92,7 +92,11 @@ var calls = map[string]call{
 		return object{"task_id": id}, err
 	},
 	"update": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
-		changes := optionsOf(r["change"].(object), true)
+		change, _ := r["change"].(object)
+		changes := optionsOf(change, true)
+		if r["release"] != nil {
+			changes = append(changes, penstock.ToRelease(text(r, "release")))
+		}
 		if _, ok := r["revision"]; ok {
 			changes = append(changes, penstock.IfRevision(get(r, "revision", 0)))
 		}

@@ -177,11 +177,12 @@ func (r *run) obey(order object) error {
 // A thrown error is one that the handler panics with.
 type thrown struct{ error }
 
+var coolScopes = map[string]penstock.Cool{"queue": penstock.CoolQueue, "type": penstock.CoolType, "group": penstock.CoolGroup, "key": penstock.CoolKey}
+
 func outcomeOf(order object) (any, error) {
 	said := get(order, "error", penstock.TaskFailure{})
 	err := errors.New(said.Message)
-	scopes := map[string]penstock.Cool{"queue": penstock.CoolQueue, "type": penstock.CoolType, "group": penstock.CoolGroup, "key": penstock.CoolKey}
-	cool := scopes[get(order, "cool", "")]
+	cool := coolScopes[get(order, "cool", "")]
 	delay := get(order, "delay", time.Duration(0))
 	switch outcome := get(order, "outcome", ""); outcome {
 	case "done":
@@ -232,6 +233,7 @@ func (d *driver) newWorker(request object, config *tls.Config) *penstock.Worker 
 		Lease: get(request, "lease", time.Duration(0)), DrainGrace: get(request, "drain_grace", time.Duration(0)),
 		Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""), TLS: config,
 		HealthAddress: get(request, "health_address", ""), TokenSource: tokenSource(request),
+		Release: text(request, "release"), Retiring: get(request, "retiring", false),
 	}
 	if _, ok := request["prefetch"]; ok {
 		if options.Prefetch = get(request, "prefetch", 0); options.Prefetch == 0 {

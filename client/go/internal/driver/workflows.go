@@ -22,6 +22,8 @@ func (r *run) runSteps(ctx context.Context, steps []any) ([]any, error) {
 			value = "caught"
 		case step["catch"] == "child_failed" && errors.Is(err, penstock.ErrChildFailed):
 			value = err.Error()
+		case step["catch"] == "interrupted" && errors.Is(err, penstock.ErrStepInterrupted):
+			value = "interrupted"
 		default:
 			return nil, err
 		}
@@ -45,7 +47,13 @@ func (r *run) runStep(ctx context.Context, step object) (any, error) {
 		return nil, penstock.Sleep(ctx, text(step, "sleep"), seconds)
 	case step["signal"] != nil:
 		options := penstock.SignalOptions{Signal: text(step, "name"), Timeout: get(step, "timeout", time.Duration(0))}
-		value, err := penstock.WaitForSignal[any](ctx, text(step, "signal"), options)
+		var value any
+		var err error
+		if step["type"] == "int" {
+			value, err = penstock.WaitForSignal[int](ctx, text(step, "signal"), options)
+		} else {
+			value, err = penstock.WaitForSignal[any](ctx, text(step, "signal"), options)
+		}
 		if errors.Is(err, penstock.ErrSignalTimeout) {
 			return "timed out", nil
 		}
@@ -55,6 +63,13 @@ func (r *run) runStep(ctx context.Context, step object) (any, error) {
 		return penstock.Call(ctx, text(step, "call"), definitionOf(spec), payloadOf(spec, "payload"))
 	case step["map"] != nil:
 		return r.runMap(ctx, step)
+	case step["patched"] != nil:
+		patched, err := penstock.Patched(ctx, text(step, "patched"))
+		if err != nil {
+			return nil, err
+		}
+		steps, _ := step[map[bool]string{true: "then", false: "else"}[patched]].([]any)
+		return r.runSteps(ctx, steps)
 	case step["parallel"] != nil:
 		scripts := step["parallel"].([]any)
 		values, branches := make([]any, len(scripts)), make([]func(context.Context) error, len(scripts))
@@ -72,7 +87,8 @@ func (r *run) runStep(ctx context.Context, step object) (any, error) {
 func (r *run) runBody(ctx context.Context, step object) (any, error) {
 	backoff, executions := get(step, "backoff", time.Duration(0)), 0
 	options := penstock.RunOptions{MaxAttempts: get(step, "max_attempts", 0), Retry: penstock.RetryPolicy{InitialBackoff: backoff, MaxBackoff: backoff}}
-	return penstock.Step(ctx, text(step, "run"), func(ctx context.Context) (any, error) {
+	options.Timeout, options.NamedCosts = get(step, "timeout", time.Duration(0)), get(step, "cost", map[string]int64(nil))
+	body := func(ctx context.Context) (any, error) {
 		values, _ := step["emits"].([]any)
 		for _, value := range values {
 			if err := r.task.Emit(ctx, value); err != nil {
@@ -85,15 +101,27 @@ func (r *run) runBody(ctx context.Context, step object) (any, error) {
 		r.emit("step", step["run"])
 		time.Sleep(get(step, "seconds", time.Duration(0)))
 		if executions++; step["error"] != nil && executions <= get(step, "failures", executions) {
-			return nil, errors.New(text(step, "error"))
+			err := errors.New(text(step, "error"))
+			if step["retry_after"] != nil {
+				err = penstock.RetryAfter(get(step, "retry_after", time.Duration(0)), err, coolScopes[text(step, "cool")])
+			}
+			return nil, err
 		}
 		return step["json"], nil
+	}
+	if step["type"] != "int" {
+		return penstock.Step(ctx, text(step, "run"), body, options)
+	}
+	return penstock.Step(ctx, text(step, "run"), func(ctx context.Context) (int, error) {
+		if _, err := body(ctx); err != nil {
+			return 0, err
+		}
+		return get(step, "json", 0), nil
 	}, options)
 }
 
 func (r *run) runMap(ctx context.Context, step object) (any, error) {
 	items := func(yield func(any) bool) {
-		r.emit("items", step["map"])
 		listed, _ := step["items"].([]any)
 		for i := range get(step, "count", len(listed)) {
 			item := step["json"]

@@ -2,91 +2,187 @@ package durable
 
 import (
 	"context"
-	"sync"
-
-	"penstock.internal/penstock/internal/goroutines"
+	"runtime/debug"
+	"time"
 )
 
-// A branch is one function of Parallel. nil stands for the handler itself.
+const misplaced = "steps cannot be nested or run on your own goroutines; call them in the handler or with the context of a branch of Parallel, or use Map or Select"
+
+// AllowSteps marks the calling goroutine as one that runs a handler or a branch, and returns the argument for RestoreSteps.
+//
+// The mark is the runtime's only public flag per goroutine, which new goroutines do not inherit. Its own effect is that a
+// memory fault panics, as a nil dereference does.
+func AllowSteps() (previous bool) { return debug.SetPanicOnFault(true) }
+
+// RestoreSteps undoes AllowSteps.
+func RestoreSteps(previous bool) { debug.SetPanicOnFault(previous) }
+
+func allowsSteps() bool {
+	marked := AllowSteps()
+	RestoreSteps(marked)
+	return marked
+}
+
+// A branch is the handler or one function of Parallel. Its context identifies it.
 type branch struct {
-	parent      *branch
-	groupFailed *bool
-	suspended   bool // a step has returned ErrSuspended, so no later one may start
-	err         error
+	parent    *branch
+	group     *group
+	cancel    context.CancelCauseFunc
+	call      *Call
+	forked    bool // it waits in Parallel
+	exited    bool
+	abandoned bool // a sibling has failed, and a wait has returned ErrSuspended
+	err       error
+}
+
+// A group is one call of Parallel.
+type group struct {
+	branches  []branch
+	remaining int
+	failed    bool
+	done      chan struct{}
 }
 
 type branchKey struct{ journal *Journal }
 
-func branchOf(ctx context.Context, j *Journal) *branch {
-	b, _ := ctx.Value(branchKey{j}).(*branch)
-	return b
+func (j *Journal) branchOf(ctx context.Context) *branch {
+	if b, ok := ctx.Value(branchKey{j}).(*branch); ok {
+		return b
+	}
+	return j.root
 }
 
-func (b *branch) isSuspended() bool { return b != nil && b.suspended }
+func (b *branch) isRunning() bool { return b.call == nil && !b.forked && !b.exited }
 
-func (b *branch) suspend() {
-	if b != nil {
-		b.suspended = true
+// isDoomed reports whether an enclosing Parallel has an error to return.
+func (b *branch) isDoomed() bool { return b.group != nil && (b.group.failed || b.parent.isDoomed()) }
+
+// move applies a change by which a branch may enter or leave the application's code.
+func (j *Journal) move(b *branch, change func()) {
+	if b.isRunning() {
+		j.running--
 	}
+	if change(); b.isRunning() {
+		j.running++
+	}
+	j.movedTime = time.Now()
+	j.notify()
 }
 
-// abandon suspends the branch if an enclosing Parallel has an error to return, and reports whether it did.
-func (b *branch) abandon() bool {
-	for outer := b; outer != nil; outer = outer.parent {
-		if *outer.groupFailed {
-			b.suspended = true
-			return true
-		}
+// admit returns why the branch may start no step, or nil.
+func (j *Journal) admit(b *branch) error {
+	j.unwind(b)
+	if err := j.stopped(); err != nil || !b.abandoned {
+		return err
 	}
-	return false
+	return ErrSuspended
+}
+
+// Admit returns why no step may start with this context, or nil. It ignores the context's own cancellation.
+func (j *Journal) Admit(ctx context.Context) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.admit(j.branchOf(ctx))
+}
+
+// enter checks that the caller is the branch itself, and may start a step or fork.
+func (j *Journal) enter(b *branch, step string) error {
+	if err := j.admit(b); err != nil {
+		return err
+	}
+	if b.forked || b.exited || b.call != nil && !b.call.isIterating() || !j.options.AnyGoroutine && !allowsSteps() {
+		defer j.unwind(b)
+		return j.refuse(step, misplaced)
+	}
+	return nil
+}
+
+// unwind cancels a branch that cannot continue, so that its deferred calls and error paths undo no work. A branch with a
+// body in flight is not running.
+func (j *Journal) unwind(b *branch) {
+	switch {
+	case !b.isRunning():
+	case j.ending.Halt != nil:
+		b.cancel(j.ending.Halt)
+	case b.abandoned:
+		b.cancel(ErrSuspended)
+	}
 }
 
 // Parallel implements penstock.Parallel. A branch that ends its goroutine without returning fails with onGoexit.
 func (j *Journal) Parallel(ctx context.Context, count int, run func(ctx context.Context, index int) error, onGoexit error) error {
-	self := goroutines.Self()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	m := j.join(self)
-	if err := j.admit(ctx); err != nil {
+	parent := j.branchOf(ctx)
+	if err := j.enter(parent, "(Parallel)"); err != nil || count == 0 {
 		return err
 	}
-	parent, branches, failed, remaining := branchOf(ctx, j), make([]branch, count), false, count
-	m.inParallel = count > 0
-	j.team.forking += count
-	var group sync.WaitGroup
-	group.Add(count)
-	for i := range branches {
-		b := &branches[i]
-		*b = branch{parent: parent, groupFailed: &failed, err: onGoexit}
+	defer j.unwind(parent)
+	g := &group{branches: make([]branch, count), remaining: count, done: make(chan struct{})}
+	j.move(parent, func() { parent.forked = true })
+	j.running += count
+	for i := range g.branches {
+		b := &g.branches[i]
+		own := context.WithValue(ctx, branchKey{j}, b)
+		own, b.cancel = context.WithCancelCause(own)
+		b.parent, b.group, j.branches[b] = parent, g, true
 		go func() {
-			id := goroutines.Self().ID
-			j.mu.Lock()
-			defer j.mu.Unlock()
-			child := j.addMember(id, m)
-			child.participant, child.managed = true, true
-			j.team.forking--
-			j.teamChanged()
+			err := onGoexit
 			defer func() {
-				remaining--
-				child.exited, child.recovered, m.inParallel = true, b.err == nil, remaining > 0
-				failed = failed || b.err != nil && !b.suspended
-				j.teamChanged()
-				group.Done() // under the lock, so that the scheduler sees the caller as running
+				j.mu.Lock()
+				defer j.mu.Unlock()
+				j.exit(b, err)
 			}()
-			j.unlocked(func() { b.err = run(context.WithValue(ctx, branchKey{j}, b), i) })
+			AllowSteps()
+			err = run(own, i)
 		}()
 	}
-	j.unlocked(group.Wait)
+	j.unlocked(func() { <-g.done })
+	if j.ending.Halt != nil {
+		return j.ending.Halt
+	}
 	var result error
-	for _, b := range branches {
-		if b.suspended {
+	for _, b := range g.branches {
+		if b.abandoned {
 			result = ErrSuspended
 		} else if b.err != nil {
 			return b.err
 		}
 	}
-	if result != nil {
-		parent.suspend()
-	}
+	parent.abandoned = result != nil
 	return result
+}
+
+func (j *Journal) exit(b *branch, err error) {
+	if b.exited {
+		return
+	}
+	if b.call != nil {
+		j.refuse(b.call.Name, misplaced)
+	}
+	j.move(b, func() { b.exited, b.err = true, err })
+	delete(j.branches, b)
+	if err == nil { // it has dealt with its failures, and may have told any other branch
+		j.shareFailures(b, j.root)
+	}
+	g := b.group
+	g.failed = g.failed || err != nil && !b.abandoned
+	if g.remaining--; g.remaining > 0 {
+		return
+	}
+	for i := range g.branches {
+		j.shareFailures(&g.branches[i], b.parent)
+	}
+	j.move(b.parent, func() { b.parent.forked = false })
+	close(g.done)
+}
+
+// dropRunningBranches lets a halted run end without the branches that are blocked outside the library.
+func (j *Journal) dropRunningBranches() {
+	for b := range j.branches {
+		if b.isRunning() {
+			j.unwind(b)
+			defer j.exit(b, j.ending.Halt) // after the loop, because an exit can resume a parent
+		}
+	}
 }

@@ -10,80 +10,123 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
 )
 
+const invalidName = `a name must have 1 to 256 bytes of UTF-8, without control characters or a leading "$"`
+
+func isValidName(name string) bool {
+	return name != "" && len(name) <= 256 && name[0] != '$' && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
+}
+
+// A Spec is a step as the handler calls it.
+type Spec struct {
+	Name        string
+	Kind        pb.StepKind
+	Signal      string          // of a wait for one
+	Cases       []*pb.Step_Case // of a select; only signals have a type
+	HasDeadline bool            // the handler has put a timeout around the call
+}
+
 // A Call is one use of a step by the handler, from Begin to End. Only the calling goroutine may use it.
+//
+// At any time it is holding, parked or detached. No other call resumes while it is holding, so it appears to take no time.
+// It is detached while it runs a body or reads the items of a fan-out.
 type Call struct {
-	Name string
+	Spec
 	// Stored is the step as an earlier run left it, or nil.
 	Stored *pb.Step
+	// Replaces is the stored wait that this one takes over. AwaitTurn may set it.
+	Replaces string
 
 	journal *Journal
 	ctx     context.Context
-	kind    pb.StepKind
-	member  *member
+	branch  *branch
 	outer   *Call // the fan-out whose iterator made this call
+	body    *Body // the last attempt
 	origin  *pb.StepOrigin
 	handled []*Failure // to list in the next request
 	resume  chan error
-	began   time.Time
-	retryAt time.Time // the end of a backoff
+	retryAt time.Time // the end of a backoff, or of the wait for a cost
 
-	hasDeadline bool // the handler has put a timeout around the call
-	parked      bool
-	preparing   bool
-	holding     bool
-	committed   bool // it has taken a signal, so it can no longer be cancelled
-	overdue     bool // its body ignores a cancellation
+	holding    bool
+	parked     bool
+	wantsTurn  bool // it is parked before an effect, and not for its outcome
+	reserved   bool // the step limit has counted it
+	unverified bool // a stored fan-out whose items have yet to be compared
+	sending    bool // a fan-out that has had its turn
+	committed  bool // it has taken a signal, so it can no longer be cancelled
+	delivered  bool
 }
 
-// Begin reserves a step's name. After a success, the caller must call End.
-func (j *Journal) Begin(ctx context.Context, name string, kind pb.StepKind, hasDeadline bool) (*Call, error) {
-	self := goroutines.Self()
+// Begin reserves a step's name and compares the step with the stored one. After a success, the caller must call End.
+func (j *Journal) Begin(ctx context.Context, spec Spec) (*Call, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.bodies[self.ID] != nil {
-		return nil, j.Reject(name, Nested)
+	if body, nested := ctx.Value(bodyKey{j}).(*Body); nested {
+		body.refused = true
+		return nil, j.refuse(spec.Name, misplaced)
 	}
-	m := j.join(self)
-	if err := j.admit(ctx); err != nil {
+	b := j.branchOf(ctx)
+	if err := j.enter(b, spec.Name); err != nil {
+		j.cut = j.cut || spec.Kind != pb.StepKind_STEP_KIND_DEFER
 		return nil, err
 	}
-	if j.used[name] {
-		return nil, j.Reject(name, "the name is used twice in one run; give each step its own name")
-	}
-	// The broker would check the name only after the body has run.
-	if name == "" || len(name) > 256 || name[0] == '$' || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		return nil, j.Reject(name, `a name must have 1 to 256 bytes of UTF-8, without control characters or a leading "$"`)
-	}
-	// A timer may have been running since this goroutine's own last outcome, so the delay counts from there.
-	origin := &pb.StepOrigin{AfterSequence: j.history.seen, Delay: durationpb.New(time.Since(m.resumed))}
-	c := &Call{Name: name, journal: j, ctx: ctx, kind: kind, member: m, outer: m.call, origin: origin, resume: make(chan error, 1)}
-	c.hasDeadline, c.began = hasDeadline, time.Now()
-	j.used[name], j.open, m.call = true, append(j.open, c), c
+	origin := &pb.StepOrigin{AfterSequence: j.history.seen, Delay: durationpb.New(time.Since(j.history.seenTime))}
+	c := &Call{Spec: spec, journal: j, ctx: ctx, branch: b, outer: b.call, origin: origin, resume: make(chan error, 1)}
+	c.setHolding(true)
+	j.open = append(j.open, c)
+	j.move(b, func() { b.call = c })
 	j.inFlight.Add(1)
 	var err error
-	j.unlocked(func() { err = j.load() })
-	c.Stored = j.history.steps[name]
-	if isStarted(c.Stored) && c.Stored.Kind != kind {
-		err = j.Reject(name, "it was stored as a "+shape.EnumText(kind.Descriptor(), c.Stored.Kind.Number())+" step; use a new name for another kind of step")
+	if j.unlocked(func() { err = j.load() }); err == nil {
+		c.Stored = j.history.steps[c.Name]
+		err = c.check()
 	}
 	if err != nil {
 		c.end()
 		return nil, err
 	}
+	j.used[c.Name] = true
 	c.retryAt = j.history.readTime.Add(c.Stored.GetRetryDelay().AsDuration())
-	j.checkUnread(c)
-	if c.Stored == nil {
-		j.added = append(j.added, name)
-	}
+	c.unverified = c.Kind == pb.StepKind_STEP_KIND_MAP && !c.IsNew()
 	j.logsBeforeStep(c.Stored != nil)
 	j.keepOutput()
-	j.notify()
 	return c, nil
+}
+
+// check does what the broker would do only after a body has run, or not at all.
+func (c *Call) check() error {
+	const remedy = "; roll back the code, or guard the change with penstock.Patched"
+	j, stored := c.journal, c.Stored
+	running := stored.GetState() == pb.StepState_STEP_STATE_RUNNING
+	switch {
+	case j.used[c.Name]:
+		return j.refuse(c.Name, "the name is used twice in one run; give each step its own name")
+	case !isValidName(c.Name):
+		return j.refuse(c.Name, invalidName)
+	case c.HasDeadline && c.isWait() && !hasEnded(stored):
+		return j.refuse(c.Name, "a context deadline cannot limit a wait, because it does not survive a suspension; use Select with After, or SignalOptions.Timeout")
+	case stored == nil:
+	case stored.Kind != c.Kind:
+		return j.mismatch(c.Name, "it was stored as a "+shape.EnumText(c.Kind.Descriptor(), stored.Kind.Number())+" step"+remedy)
+	case running && c.Kind == pb.StepKind_STEP_KIND_SIGNAL && stored.Type != c.Signal:
+		return j.mismatch(c.Name, "the stored step waits for the signal "+stored.Type+remedy)
+	case running && !sameCases(stored.Cases, c.Cases):
+		return j.mismatch(c.Name, "the stored select has other cases"+remedy)
+	case stored.Winner != "" && !slices.ContainsFunc(c.Cases, func(one *pb.Step_Case) bool { return one.Name == stored.Winner }):
+		return j.mismatch(c.Name, "the stored winner "+stored.Winner+" is not among its cases"+remedy)
+	}
+	return nil
+}
+
+func sameCases(stored, called []*pb.Step_Case) bool {
+	return len(stored) == len(called) && !slices.ContainsFunc(stored, func(a *pb.Step_Case) bool {
+		return !slices.ContainsFunc(called, func(b *pb.Step_Case) bool {
+			return a.Name == b.Name && a.Kind == b.Kind && (a.Kind != pb.StepKind_STEP_KIND_SIGNAL || a.Type == b.Type)
+		})
+	})
 }
 
 // IsNew reports whether the step has yet to be applied.
@@ -96,56 +139,18 @@ func (j *Journal) HasCalledStep() bool {
 	return len(j.used) > 0
 }
 
-// HasOutcome reports whether a step has ended. It requires a successful Begin.
-func (j *Journal) HasOutcome(name string) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return hasEnded(j.history.steps[name])
-}
-
-// Prepare precedes the first effect of a new step. It determines the failures that the handler has continued after, and
-// makes them final before a body runs.
-func (c *Call) Prepare() error {
-	j := c.journal
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	c.awaitCancelledBodies()
-	if c.ctx.Err() != nil { // the step will have no effect
-		return nil
-	}
-	c.checkPath()
-	c.checkChoice()
-	if err := j.Err(); err != nil {
-		return err
-	}
-	c.handled = j.visibleFailures(c.member)
-	mayFollowTimer := j.abandoned || len(j.open) > 1 && (j.team.unmanaged || c.member.hasBlocked)
-	if c.kind == pb.StepKind_STEP_KIND_RUN && (len(c.handled) > 0 || mayFollowTimer && c.Stored.GetOrigin() == nil) {
-		return c.apply(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Start_{Start: &pb.ApplyStepRequest_Start{}}})
-	}
-	if c.kind == pb.StepKind_STEP_KIND_DEFER { // it has no outcome to order, so it must appear to take no time
-		c.hold()
-	}
-	return nil
-}
-
-// waitUntil rechecks a condition for a limited time, and releases the lock meanwhile.
-func (j *Journal) waitUntil(limit time.Duration, done func() bool) {
-	for start := time.Now(); !done() && j.stopped() == nil && time.Since(start) < limit; {
-		j.unlocked(func() { time.Sleep(recheckDelay(start)) })
-	}
-}
-
 // Apply stores an action and returns the step.
 func (c *Call) Apply(request *pb.ApplyStepRequest) (*pb.Step, error) {
 	j := c.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if err := c.apply(request); err != nil {
+	handled := c.handled
+	request.Name, request.Origin, c.handled = c.Name, c.origin, nil
+	if err := j.apply(j.ctx, request, handled); err != nil {
 		return nil, err
 	}
 	step, run := c.step(), request.GetRun()
-	if c.IsNew() && run.GetError() == nil {
+	if c.IsNew() && c.Replaces == "" && request.GetStart() == nil && run.GetError() == nil {
 		j.progressed.Store(true)
 	}
 	if run != nil && step.ResultOmitted { // only this run can have stored it
@@ -153,12 +158,6 @@ func (c *Call) Apply(request *pb.ApplyStepRequest) (*pb.Step, error) {
 	}
 	c.retryAt = time.Now().Add(step.RetryDelay.AsDuration())
 	return step, nil
-}
-
-func (c *Call) apply(request *pb.ApplyStepRequest) error {
-	handled := c.handled
-	request.Name, request.Origin, c.handled = c.Name, c.origin, nil
-	return c.journal.apply(request, handled)
 }
 
 func (c *Call) step() *pb.Step { return c.journal.history.steps[c.Name] }
@@ -170,17 +169,8 @@ func (c *Call) Await() (*pb.Step, error) {
 	if err := c.park(); err != nil {
 		return nil, err
 	}
+	c.delivered = true
 	return c.step(), c.journal.loadResult(c.step())
-}
-
-// AwaitRetry returns when the next attempt of the body is due, or the call's context has ended.
-func (c *Call) AwaitRetry() error {
-	c.journal.mu.Lock()
-	defer c.journal.mu.Unlock()
-	if c.step().GetAttempts() == 0 {
-		return nil
-	}
-	return c.park()
 }
 
 func (c *Call) park() (err error) {
@@ -188,33 +178,46 @@ func (c *Call) park() (err error) {
 	if err := j.stopped(); err != nil {
 		return err
 	}
-	if j.suspension != nil { // a wait inside the iterator of this fan-out
-		return ErrSuspended
-	}
 	if !c.hasResult() {
 		defer context.AfterFunc(c.ctx, j.notify)()
 	}
 	c.parked = true
-	j.notify()
+	c.setHolding(false)
 	j.unlocked(func() { err = <-c.resume })
 	return err
 }
 
-// hasResult reports whether the call's body has ended. The handler receives such an outcome even after a cancellation.
-func (c *Call) hasResult() bool { return c.kind == pb.StepKind_STEP_KIND_RUN && hasEnded(c.step()) }
-
-func (c *Call) inBackoff() bool {
-	return c.parked && c.kind == pb.StepKind_STEP_KIND_RUN && !c.hasResult()
-}
-
 func (c *Call) release(err error) {
-	c.parked = false
+	c.parked, c.journal.polls.held = false, false
+	c.setHolding(true)
 	c.resume <- err
 }
 
-func (c *Call) hold() {
-	c.holding = true
-	c.journal.holds++
+func (c *Call) setHolding(holding bool) {
+	j := c.journal
+	if c.holding {
+		j.holds--
+	}
+	if c.holding = holding; holding {
+		j.holds++
+		return
+	}
+	j.movedTime = time.Now()
+	j.notify()
+}
+
+func (c *Call) isRun() bool { return c.Kind == pb.StepKind_STEP_KIND_RUN }
+
+func (c *Call) isWait() bool { return !c.isRun() && c.Kind != pb.StepKind_STEP_KIND_DEFER }
+
+// hasResult reports whether the call's body has ended. The handler receives such an outcome even after a cancellation.
+func (c *Call) hasResult() bool { return c.isRun() && hasEnded(c.step()) }
+
+// isInnermost is false for a fan-out whose iterator is in a step or in Parallel.
+func (c *Call) isInnermost() bool { return c.branch.call == c && !c.branch.forked }
+
+func (c *Call) isIterating() bool {
+	return c.Kind == pb.StepKind_STEP_KIND_MAP && c.isInnermost() && !c.holding && !c.parked
 }
 
 // End returns control to the handler. It discards the step's result.
@@ -226,14 +229,18 @@ func (c *Call) End() {
 
 func (c *Call) end() {
 	j := c.journal
-	if c.holding {
-		j.holds--
-	}
 	if step := c.step(); step != nil {
 		step.Result, step.FollowUps, step.Results = nil, nil, nil
+	} else if c.reserved {
+		j.gate.stepsLeft += c.size()
 	}
+	if c.ctx.Err() != nil { // another branch may have cancelled it because of a failure
+		j.shareFailures(nil, c.branch)
+	}
+	j.cut = j.cut || !c.delivered && c.Kind != pb.StepKind_STEP_KIND_DEFER && j.ctx.Err() != nil
 	j.open = slices.DeleteFunc(j.open, func(other *Call) bool { return other == c })
-	c.member.call, c.member.resumed, c.member.hasReturned = c.outer, time.Now(), true
-	j.teamChanged()
+	c.setHolding(false)
+	j.move(c.branch, func() { c.branch.call = c.outer })
+	j.unwind(c.branch)
 	j.inFlight.Done()
 }

@@ -15,7 +15,7 @@ const (
 	// Upper bounds for a request without tasks, and for the framing and fingerprint of a task.
 	requestOverhead, taskOverhead = 512, 16
 
-	itemsChanged = "the items have changed since an earlier run; produce the same items in the same order, for example by loading them in a step"
+	itemsChanged = "the items have changed since an earlier run; produce the same items in the same order by loading them in a step, or start over with `penstock workflow retry ID --from STEP`"
 )
 
 // An Item is one input of a fan-out.
@@ -32,20 +32,22 @@ type FanOut struct {
 	MessageLimit int
 }
 
-// Send sends the items that the step still needs. It stops early if a queue is full.
+// Send compares the items with the stored ones, and sends those that the step still needs. It stops early if a queue is
+// full.
 func (c *Call) Send(fanOut FanOut) error {
 	j, stored := c.journal, c.Stored
 	if c.IsNew() {
 		stored = nil
 	}
-	if stored != nil && (stored.Sealed || stored.State != pb.StepState_STEP_STATE_RUNNING) {
-		return nil
-	}
+	c.detach()
+	complete := stored.GetSealed()
+	closed := complete || hasEnded(stored)
 	capacity := min(pageBytesMax, fanOut.MessageLimit) - requestOverhead
-	page, room := &pb.ApplyStepRequest_Map{Offset: stored.GetNextOffset()}, capacity
-	flush := func() (*pb.Step, error) {
-		page.MaxFailures = fanOut.MaxFailures
-		return c.Apply(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Map_{Map: page}})
+	page, room := &pb.ApplyStepRequest_Map{Offset: stored.GetNextOffset(), MaxFailures: fanOut.MaxFailures}, capacity
+	if !complete && stored.GetChildren() == 0 {
+		if c.markVerified(); closed {
+			return nil
+		}
 	}
 	var count, fingerprint uint32
 	for item, err := range fanOut.Items {
@@ -55,10 +57,15 @@ func (c *Call) Send(fanOut FanOut) error {
 		index := count
 		count++
 		fingerprint = crc32.Update(fingerprint, crc32.IEEETable, item.Payload)
-		if count == stored.GetChildren() && fingerprint != stored.Fingerprint {
-			return j.Reject(c.Name, itemsChanged)
+		if count == stored.GetChildren() && fingerprint != stored.Fingerprint || complete && count > stored.Children {
+			return j.Mismatch(c.ctx, c.Name, itemsChanged)
 		}
-		if index < page.Offset {
+		if !complete && count == stored.GetChildren() {
+			if c.markVerified(); closed {
+				return nil
+			}
+		}
+		if closed || index < page.Offset {
 			continue
 		}
 		task, err := item.Task()
@@ -67,18 +74,42 @@ func (c *Call) Send(fanOut FanOut) error {
 		}
 		size := proto.Size(task) + taskOverhead
 		if len(page.Tasks) == pageTasksMax || len(page.Tasks) > 0 && size > room {
-			if step, err := flush(); err != nil || step.NextOffset < index || step.State != pb.StepState_STEP_STATE_RUNNING {
+			if step, err := c.sendPage(page); err != nil || step.NextOffset < index || step.State != pb.StepState_STEP_STATE_RUNNING {
+				c.markVerified() // the next run compares the rest
 				return err
 			}
-			page, room = &pb.ApplyStepRequest_Map{Offset: index}, capacity
+			page, room = &pb.ApplyStepRequest_Map{Offset: index, MaxFailures: fanOut.MaxFailures}, capacity
 		}
 		page.Tasks, page.Fingerprints = append(page.Tasks, task), append(page.Fingerprints, fingerprint)
 		room -= size
 	}
 	if count < stored.GetChildren() {
-		return j.Reject(c.Name, itemsChanged)
+		return j.Mismatch(c.ctx, c.Name, itemsChanged)
+	}
+	if c.markVerified(); closed {
+		return nil
 	}
 	page.Last = true
-	_, err := flush()
+	_, err := c.sendPage(page)
 	return err
+}
+
+// markVerified takes the lock.
+func (c *Call) markVerified() {
+	c.journal.mu.Lock()
+	defer c.journal.mu.Unlock()
+	c.unverified = false
+	c.journal.notify()
+}
+
+// sendPage takes the lock. Only the first page waits for a turn, so that a fan-out that has begun is sent as a whole.
+func (c *Call) sendPage(page *pb.ApplyStepRequest_Map) (*pb.Step, error) {
+	if !c.sending {
+		if err := c.AwaitTurn(); err != nil {
+			return nil, err
+		}
+		c.sending = true
+		c.detach()
+	}
+	return c.Apply(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Map_{Map: page}})
 }

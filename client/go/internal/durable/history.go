@@ -16,25 +16,24 @@ type history struct {
 	seenTime time.Time
 	readTime time.Time
 	signal   bool // a poll may take a signal
-	applied  int  // counts the responses other than those of polls
+	canHold  bool
+	applied  int // counts the responses other than those of polls
 }
 
-func newHistory(response *pb.ReadStepsResponse) history {
-	last, now := response.History.LastSequence, time.Now()
-	h := history{
-		steps: make(map[string]*pb.Step, len(response.Steps)), ahead: map[uint32]bool{},
-		last: last, known: last, seenTime: now, readTime: now, signal: response.History.SignalAvailable,
-	}
+func (h *history) load(response *pb.ReadStepsResponse) {
+	h.steps, h.ahead, h.readTime = make(map[string]*pb.Step, len(response.Steps)), map[uint32]bool{}, time.Now()
+	h.last, h.signal, h.canHold = response.History.GetLastSequence(), response.History.GetSignalAvailable(), response.History.GetCanHold()
+	h.known = h.last
 	for _, step := range response.Steps {
 		h.steps[step.Name] = step
 	}
-	return h
 }
 
 // record accepts responses in any order.
 func (h *history) record(response *pb.ApplyStepResponse) {
 	h.last = max(h.last, response.History.GetLastSequence())
 	h.signal = h.signal || response.History.GetSignalAvailable()
+	h.canHold = response.History.GetCanHold()
 	if step := response.Step; step != nil {
 		h.applied++
 		h.ahead[step.Sequence] = true
@@ -62,11 +61,4 @@ func isStarted(step *pb.Step) bool {
 
 func hasEnded(step *pb.Step) bool {
 	return isStarted(step) && step.State != pb.StepState_STEP_STATE_RUNNING
-}
-
-// Origin returns the handler's current position in the history.
-func (j *Journal) Origin() *pb.StepOrigin {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return &pb.StepOrigin{AfterSequence: j.history.seen}
 }

@@ -1,12 +1,15 @@
 // Package durable replays and records the steps of one run of a handler, as docs/reference/step-protocol.md specifies. It
 // works with encoded values; package penstock adds the types.
 //
-// A goroutine that calls a step sends its own requests and then parks. One scheduler goroutine per run decides which
-// parked call continues. Unexported methods require Journal.mu unless they say otherwise.
+// A branch that calls a step sends its own requests and then parks. Once all branches are in the library, one scheduler
+// goroutine per run decides which parked call continues. Unexported methods require Journal.mu unless they say otherwise.
 package durable
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,10 +18,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/output"
 	"penstock.internal/penstock/internal/pb"
-	"penstock.internal/penstock/internal/warning"
+	"penstock.internal/penstock/internal/rpc"
 )
 
 // Grace bounds the waits for something that the handler is expected to do.
@@ -26,27 +28,33 @@ const Grace = 2 * time.Second
 
 // A Host connects a Journal to its worker.
 type Host interface {
-	// Call retries an RPC while the run lasts, and returns a gRPC status.
-	Call(method string, request, response proto.Message) error
-	// Abort converts the status that ends the run into the error that decides its outcome. It is called at most once.
-	// ErrSuspended instead of a status asks for another run.
+	// Call retries an RPC until the context ends, and returns a gRPC status.
+	Call(ctx context.Context, method string, request, response proto.Message) error
+	// Abort converts a status that ends the run into the error that decides its outcome.
 	Abort(err error) error
+	// Stop returns the error that stops the workflow.
+	Stop(reason pb.StopReason, step, problem string) error
+	// Cancel ends the handler's context.
+	Cancel(cause error)
+	// RestartTimeout starts the run timeout again.
+	RestartTimeout(timeout time.Duration)
 	// Log adds text to the task's log.
 	Log(at time.Time, text string)
 	// ReportCost adds to the run's costs.
 	ReportCost(unit string, amount uint64)
 	// Output returns the run's stream, or nil if it has emitted nothing.
 	Output() *output.Stream
-	// Warn reports a problem of the handler's code.
-	Warn(code warning.Code, step, problem string)
 }
 
-// A Start describes how a run began.
-type Start struct {
-	Time       time.Time
-	Goroutine  goroutines.ID // 0 if the handler has no goroutine of its own
-	Generation uint64        // of the goroutine snapshots
-	Profile    *Profile
+// Options describe a run.
+type Options struct {
+	Start time.Time
+	// Drain ends when the worker starts to drain.
+	Drain context.Context
+	// MayHold lets short waits keep the run alive.
+	MayHold bool
+	// AnyGoroutine is for a test that calls its handler directly, so that nobody has called AllowSteps.
+	AnyGoroutine bool
 }
 
 // A Journal is one run's view of its task's steps. It is safe for concurrent use.
@@ -54,101 +62,116 @@ type Journal struct {
 	ctx        context.Context
 	host       Host
 	delivery   *pb.Delivery
-	start      Start
+	options    Options
 	load       func() error
 	progressed atomic.Bool
-	unwinding  atomic.Bool
 	inFlight   sync.WaitGroup
-	abortOnce  sync.Once
-	aborted    atomic.Pointer[error]
 	wake       chan struct{}
 
-	mu         sync.Mutex
-	history    history
-	team       team
-	gate       gate
-	polls      pollState
-	logs       heldLogs
-	suspension *suspension
-	used       map[string]bool
-	added      []string // the names that no earlier run has used
-	open       []*Call
-	bodies     map[goroutines.ID]*Body
-	failures   []*Failure
-	unhandled  []*Failure
-	requests   int  // ApplyStep calls in flight
-	holds      int  // reasons to deliver nothing for now
-	abandoned  bool // a wait has returned without its outcome
-	hadChoice  bool // a select statement may have decided the path
-	closed     bool
+	mu        sync.Mutex
+	changed   sync.Cond
+	history   history
+	gate      gate
+	patches   patches
+	polls     pollState
+	logs      heldLogs
+	root      *branch
+	branches  map[*branch]bool // those of Parallel that have not returned
+	running   int              // branches that are in the application's code
+	holds     int              // other reasons to resume no call for now
+	movedTime time.Time        // when a branch last entered or left the library
+	used      map[string]bool
+	open      []*Call
+	bodies    map[*Body]bool
+	failures  []*Failure
+	unhandled []*Failure
+	requests  int  // ApplyStep calls in flight
+	cut       bool // the end of the run has interrupted a step
+	ending    Ending
+	closed    bool
 }
 
 // NewJournal creates a Journal, which reads the stored steps when the first step begins. ctx ends with the run.
-func NewJournal(ctx context.Context, host Host, delivery *pb.Delivery, start Start) *Journal {
+func NewJournal(ctx context.Context, host Host, delivery *pb.Delivery, options Options) *Journal {
 	j := &Journal{
-		ctx: ctx, host: host, delivery: delivery, start: start, wake: make(chan struct{}, 1),
-		team: newTeam(start), used: map[string]bool{}, bodies: map[goroutines.ID]*Body{},
-		logs: heldLogs{replaying: delivery.HasSteps},
+		ctx: ctx, host: host, delivery: delivery, options: options, wake: make(chan struct{}, 1),
+		history: history{seenTime: options.Start}, logs: heldLogs{replaying: delivery.HasSteps},
+		root: &branch{cancel: host.Cancel}, branches: map[*branch]bool{}, running: 1,
+		used: map[string]bool{}, bodies: map[*Body]bool{},
 	}
-	j.load = sync.OnceValue(j.read)
+	if delivery.FirstStep != "" {
+		j.gate.expected = []*pb.Step{{Name: delivery.FirstStep}}
+	}
+	j.changed.L, j.load = &j.mu, sync.OnceValue(j.read)
 	return j
 }
 
-// read runs without the lock.
+// read takes the lock.
 func (j *Journal) read() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	response, err := j.readSteps("")
 	if err != nil {
 		return err
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.history, j.gate = newHistory(response), newGate(response.Steps)
+	j.history.load(response)
+	j.gate, j.patches = newGate(response), newPatches(response)
 	j.logs.load(response)
 	go j.schedule()
 	return nil
 }
 
-// readSteps runs without the lock.
+// readSteps releases the lock meanwhile.
 func (j *Journal) readSteps(resultsFrom string) (*pb.ReadStepsResponse, error) {
 	request := &pb.ReadStepsRequest{TaskId: j.delivery.TaskId, FencingToken: j.delivery.FencingToken, Ordered: true, ResultsFrom: resultsFrom}
 	response := &pb.ReadStepsResponse{}
-	return response, j.call("ReadSteps", request, response)
+	return response, j.call(j.ctx, resultsFrom, "ReadSteps", request, response)
 }
 
-// call runs without the lock.
-func (j *Journal) call(method string, request, response proto.Message) error {
-	if err := j.Err(); err != nil {
-		return err
+// call releases the lock meanwhile. Any error but the end of the context halts the run.
+func (j *Journal) call(ctx context.Context, step, method string, request, response proto.Message) (err error) {
+	j.unlocked(func() { err = j.host.Call(ctx, "WorkflowService/"+method, request, response) })
+	switch code := status.Code(err); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return cmp.Or(j.stopped(), ctx.Err())
+	case code == codes.FailedPrecondition:
+		return j.mismatch(step, status.Convert(err).Message())
+	case code == codes.InvalidArgument, code == codes.Unimplemented, rpc.MessageLimit(err) > 0:
+		return j.refuse(step, status.Convert(err).Message())
 	}
-	if err := j.host.Call("WorkflowService/"+method, request, response); err != nil {
-		return j.abort(err)
-	}
-	return nil
+	return j.halt(j.host.Abort(err))
 }
 
 // apply sends a request and records its response. It releases the lock meanwhile.
-func (j *Journal) apply(request *pb.ApplyStepRequest, handled []*Failure) (err error) {
+func (j *Journal) apply(ctx context.Context, request *pb.ApplyStepRequest, handled []*Failure) error {
 	request.TaskId, request.FencingToken = j.delivery.TaskId, j.delivery.FencingToken
 	for _, failure := range handled {
 		request.Handled = append(request.Handled, failure.Step)
 	}
-	response := &pb.ApplyStepResponse{}
 	if run := request.GetRun(); run != nil && run.Error == nil {
 		j.keepOutput()
 	}
 	j.requests++
-	j.unlocked(func() {
-		if err = j.flushOutput(); err == nil {
-			err = j.call("ApplyStep", request, response)
-		}
-	})
-	j.requests--
-	if err == nil {
-		j.history.record(response)
-		j.markHandled(handled)
+	defer func() { j.requests--; j.notify() }()
+	if err := j.flushOutput(); err != nil {
+		return err
 	}
-	j.notify()
-	return err
+	request.Patches = slices.Sorted(maps.Keys(j.patches.unstored))
+	response := &pb.ApplyStepResponse{}
+	if err := j.call(ctx, request.Name, "ApplyStep", request, response); err != nil {
+		return err
+	}
+	j.history.record(response)
+	j.markHandled(handled)
+	if response.Step != nil {
+		j.patches.markStored(request.Patches)
+	}
+	if timeout := response.RunTimeout.AsDuration(); timeout > 0 {
+		j.host.RestartTimeout(timeout)
+	}
+	return nil
 }
 
 func (j *Journal) unlocked(action func()) {
@@ -159,83 +182,12 @@ func (j *Journal) unlocked(action func()) {
 
 // notify wakes the scheduler. It needs no lock.
 func (j *Journal) notify() {
+	j.changed.Broadcast()
 	select {
 	case j.wake <- struct{}{}:
 	default:
 	}
 }
 
-// abort needs no lock.
-func (j *Journal) abort(cause error) error {
-	j.abortOnce.Do(func() {
-		err := j.host.Abort(cause)
-		j.aborted.Store(&err)
-		j.notify()
-	})
-	return j.Err()
-}
-
-// Reject aborts the run because of a mistake that a retry would repeat.
-func (j *Journal) Reject(step, problem string) error {
-	return j.abort(status.Errorf(codes.InvalidArgument, "step %q: %s", step, problem))
-}
-
-// FailAttempt aborts the run with an error that the handler must not act on, because a replay would not see it again.
-func (j *Journal) FailAttempt(err error) {
-	j.abortOnce.Do(func() {
-		j.aborted.Store(&err)
-		j.notify()
-	})
-}
-
-// Err returns the error that aborted the run, if any. It decides the outcome even if the handler ignores it.
-func (j *Journal) Err() error {
-	if err := j.aborted.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
-
-// stopped returns why the run cannot continue, or nil.
-func (j *Journal) stopped() error {
-	switch {
-	case j.Err() != nil:
-		return j.Err()
-	case j.ctx.Err() != nil:
-		return context.Cause(j.ctx)
-	case j.closed:
-		return context.Canceled
-	}
-	return nil
-}
-
 // Progressed reports whether this run has reset the task's count of attempts.
 func (j *Journal) Progressed() bool { return j.progressed.Load() }
-
-// An Ending is how the steps affect the outcome of a run. At most one field is set.
-type Ending struct {
-	Awaited []string // the task is suspended on these steps
-	Rerun   bool     // the suspension was premature
-	Failure *Failure // the handler returned this failure
-}
-
-// Close ends the waits, lets the bodies finish, and interprets what the handler returned. matches reports whether that
-// includes a given error, and final says whether it ends the task. Check Err afterwards.
-func (j *Journal) Close(final bool, matches func(error) bool) Ending {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.closed = true
-	j.EndUnwinding()
-	j.notify()
-	failure := j.returnedFailure(matches)
-	j.unlocked(j.inFlight.Wait)
-	defer j.endReplayLogs()
-	j.checkRenames()
-	if s := j.suspension; s != nil && (failure == nil || failure.Handled || s.refusedStep) {
-		return j.finishSuspension(matches(ErrSuspended))
-	}
-	if final {
-		j.checkEnd()
-	}
-	return Ending{Failure: failure}
-}

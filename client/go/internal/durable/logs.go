@@ -65,7 +65,7 @@ func (j *Journal) HoldCost(unit string, amount uint64) bool {
 // mayBeReplayed reports whether an earlier run may have executed the calling code.
 func (j *Journal) mayBeReplayed() bool {
 	if l := &j.logs; l.replaying && (!l.loaded || l.uncalled > 0 || j.history.seen < l.reached || j.wasSuspendedHere()) {
-		body, known := j.currentBody()
+		body, known := j.soleBody()
 		return body == nil && known
 	}
 	return false

@@ -2,40 +2,44 @@ package durable
 
 import (
 	"context"
+	"errors"
 	"fmt"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"time"
 
 	"penstock.internal/penstock/internal/output"
 )
 
-type bodyKey struct{ journal *Journal }
-
-// Emit appends an item with its step or its place in the history. The context identifies the body, or else the goroutine.
+// Emit appends an item with its step or its place in the history.
 func (j *Journal) Emit(ctx context.Context, stream *output.Stream, json string) (err error) {
-	body, known := ctx.Value(bodyKey{j}).(*Body)
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	body, known := j.callerBody(ctx)
 	if !known {
-		if body, known = j.currentBody(); !known {
-			return j.abort(status.Error(codes.InvalidArgument, "cannot tell which step this goroutine works for; pass the context of the step's body to Emit"))
-		}
+		return j.refuse("(Emit)", "cannot tell which step an item belongs to; pass the context of the step's body or of the branch to Emit")
 	}
 	if body == nil { // back pressure must not move the item behind an outcome, since a replay would not
-		j.holds++
-		defer func() { j.holds--; j.notify() }()
+		defer j.holdOutcomes()()
 	}
-	j.unlocked(func() { err = stream.AwaitRoom(ctx) })
-	switch {
-	case err != nil:
+	if j.unlocked(func() { err = stream.AwaitRoom(ctx) }); err != nil {
 		return err
-	case body == nil:
+	}
+	if body == nil {
 		return stream.Append(json, "", uint64(j.history.seen))
-	case body.ended:
-		return fmt.Errorf("penstock: this attempt of step %q has ended; emit before its body returns or times out", body.step)
+	}
+	if err := body.checkOpen(); err != nil {
+		return fmt.Errorf("penstock: %w", err)
 	}
 	return stream.Append(json, body.step, 0)
+}
+
+// holdOutcomes covers a wait of the library on behalf of the application's code, which does not make a branch busy.
+func (j *Journal) holdOutcomes() (release func()) {
+	j.holds++
+	return func() {
+		j.holds--
+		j.movedTime = time.Now()
+		j.notify()
+	}
 }
 
 func (j *Journal) keepOutput() {
@@ -44,13 +48,13 @@ func (j *Journal) keepOutput() {
 	}
 }
 
-// flushOutput runs without the lock. A failed write aborts the run, so that no step is stored without its items.
-func (j *Journal) flushOutput() error {
+// flushOutput releases the lock meanwhile. A failed write halts the run, so that no step is stored without its items.
+func (j *Journal) flushOutput() (err error) {
 	if stream := j.host.Output(); stream != nil {
-		if err := stream.Flush(j.ctx); err != nil {
-			j.FailAttempt(err)
-			return j.Err()
-		}
+		j.unlocked(func() { err = stream.Flush(j.ctx) })
 	}
-	return nil
+	if err == nil || errors.Is(err, context.Cause(j.ctx)) {
+		return err
+	}
+	return j.halt(err)
 }

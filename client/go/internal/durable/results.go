@@ -10,12 +10,12 @@ import (
 )
 
 // loadResult reads an omitted result, together with the next ones in the history. It releases the lock meanwhile.
-func (j *Journal) loadResult(step *pb.Step) (err error) {
+func (j *Journal) loadResult(step *pb.Step) error {
 	if !step.ResultOmitted || step.Kind == pb.StepKind_STEP_KIND_MAP {
 		return nil
 	}
-	var response *pb.ReadStepsResponse
-	if j.unlocked(func() { response, err = j.readSteps(step.Name) }); err != nil {
+	response, err := j.readSteps(step.Name)
+	if err != nil {
 		return err
 	}
 	for _, loaded := range response.Steps {
@@ -24,7 +24,7 @@ func (j *Journal) loadResult(step *pb.Step) (err error) {
 		}
 	}
 	if step.ResultOmitted {
-		return j.abort(status.Errorf(codes.DataLoss, "the broker returned no result for step %q", step.Name))
+		return j.halt(j.host.Abort(status.Errorf(codes.DataLoss, "the broker returned no result for step %q", step.Name)))
 	}
 	return nil
 }
@@ -53,14 +53,11 @@ func (j *Journal) Results(step *pb.Step) iter.Seq2[*pb.StepChild, error] {
 }
 
 // readPage takes the lock. It holds back other outcomes, which could otherwise overtake this one.
-func (j *Journal) readPage(name string, offset uint32) (page *pb.ReadStepResultsResponse, err error) {
+func (j *Journal) readPage(name string, offset uint32) (*pb.ReadStepResultsResponse, error) {
 	request := &pb.ReadStepResultsRequest{TaskId: j.delivery.TaskId, FencingToken: j.delivery.FencingToken, Step: name, Offset: offset}
-	page = &pb.ReadStepResultsResponse{}
+	page := &pb.ReadStepResultsResponse{}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.holds++
-	j.unlocked(func() { err = j.call("ReadStepResults", request, page) })
-	j.holds--
-	j.teamChanged()
-	return page, err
+	defer j.holdOutcomes()()
+	return page, j.call(j.ctx, name, "ReadStepResults", request, page)
 }

@@ -5,33 +5,28 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	"penstock.internal/penstock/internal/pb"
 )
 
 const (
 	untilNotified time.Duration = math.MaxInt64
-	recheckMax                  = 50 * time.Millisecond
 	// A backoff up to this long does not suspend the task.
 	shortBackoff = time.Second
+	// A branch may keep the steps of others waiting for this long.
+	busyMax = 10 * time.Second
 )
-
-// recheckDelay grows with the time that a condition has been false.
-func recheckDelay(since time.Time) time.Duration {
-	return min(time.Since(since)/2+50*time.Microsecond, recheckMax)
-}
 
 // schedule is the scheduler's goroutine. It takes the lock.
 func (j *Journal) schedule() {
 	timer := time.NewTimer(untilNotified)
 	defer timer.Stop()
+	defer context.AfterFunc(j.options.Drain, j.notify)()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for j.stopped() == nil {
-		before := time.Now()
-		delay := j.advance()
+		now := j.now()
+		delay := j.advance(now)
 		for _, c := range j.open {
-			if c.inBackoff() && c.retryAt.After(before) {
+			if c.isInBackoff(now) {
 				delay = min(delay, time.Until(c.retryAt))
 			}
 		}
@@ -51,131 +46,122 @@ func (j *Journal) schedule() {
 	}
 }
 
-// advance takes at most one action, and returns when to call it again.
-func (j *Journal) advance() time.Duration {
-	if j.suspension != nil {
-		return j.watchSuspension()
+func (j *Journal) findCall(matches func(*Call) bool) *Call {
+	if at := slices.IndexFunc(j.open, matches); at >= 0 {
+		return j.open[at]
 	}
-	if j.interruptWaits() || j.holds > 0 {
-		return untilNotified
-	}
-	if j.polls.stray != nil {
-		return j.checkStraySignal()
-	}
-	if next := j.nextOutcome(); next != nil {
-		return j.deliver(next)
-	}
-	// Retries come after the outcomes, because a replayed one may make the handler abandon the step.
-	if at := slices.IndexFunc(j.open, func(c *Call) bool { return c.inBackoff() && time.Until(c.retryAt) <= 0 }); at >= 0 {
-		delay, settled := j.settle(false)
-		if settled {
-			j.open[at].release(nil)
-		}
-		return delay
-	}
-	if j.requests > 0 || slices.ContainsFunc(j.open, (*Call).isArriving) || !slices.ContainsFunc(j.open, func(c *Call) bool { return c.parked }) {
-		return j.watchRace()
-	}
-	if delay, settled := j.settle(j.start.Profile.mayUseGoroutines()); !settled {
-		return delay
-	}
-	if delay, open := j.passGate(j.history.known + 1); !open {
-		return delay
-	}
-	patience := j.patience() // first, because more waits count as used as time passes
-	waits := j.usedWaits()
-	if j.needsPoll(waits) {
-		return j.poll(waits)
-	}
-	if patience <= 0 {
-		if !j.storeLostRace() {
-			j.suspend(waits)
-		}
-		return 0
-	}
-	if delay := j.untilPeriodicPoll(); delay > 0 {
-		j.team.expireView()
-		return min(delay, patience)
-	}
-	return j.poll(waits)
+	return nil
 }
 
-// interruptWaits resumes the parked calls that need no outcome, and reports whether any such call has yet to return.
-func (j *Journal) interruptWaits() (returning bool) {
-	for _, c := range j.open {
-		switch {
-		case !c.parked || c.committed || c.hasResult():
-			continue
-		case c.inBackoff() && c.ctx.Err() != nil:
-			c.release(nil)
-			continue
-		case c.ctx.Err() != nil:
-			c.release(context.Cause(c.ctx))
-		case hasEnded(c.step()) && c.step().Origin == nil:
-			continue
-		case branchOf(c.ctx, j).abandon():
-			c.release(ErrSuspended)
-		default:
-			continue
-		}
-		c.hold()
-		j.abandoned, returning = true, true
+// advance takes at most one action, and returns when to call it again.
+func (j *Journal) advance(now moment) time.Duration {
+	parked := j.findCall(func(c *Call) bool { return c.parked })
+	if parked == nil || j.holds > 0 {
+		return untilNotified
 	}
-	return returning
+	if j.running > 0 {
+		return j.awaitBranches(parked)
+	}
+	if j.interruptWait() {
+		return untilNotified
+	}
+	next, missing := j.nextOutcome(), j.uncalled()
+	switch {
+	case next != nil && position(missing) >= next.step().Sequence:
+		j.deliver(next)
+	case missing.GetOrigin() != nil:
+		if j.findCall((*Call).isIterating) == nil { // an iterator may still call it
+			j.resolveMismatch(missing)
+		}
+	// Turns come after the outcomes, because a replayed one may make the handler abandon the step.
+	case missing == nil && j.unverifiedMap() == nil && j.grantTurns(now):
+	case j.requests == 0:
+		return j.awaitBroker(now)
+	}
+	return untilNotified
+}
+
+// awaitBranches limits how long the application's code may delay a parked call.
+func (j *Journal) awaitBranches(parked *Call) time.Duration {
+	missing, limit := j.uncalled(), busyMax
+	overdue := position(missing) <= j.history.seen
+	if overdue {
+		limit = missing.Origin.Delay.AsDuration() + Grace
+	}
+	if delay := limit - time.Since(j.movedTime); delay > 0 {
+		return delay
+	}
+	if overdue {
+		j.resolveMismatch(missing)
+	} else {
+		j.refuse(parked.Name, "another branch of Parallel has kept it waiting for 10 s outside any step; move that branch's I/O into a Step, and replace its timers and channels with Select")
+	}
+	if j.ending.Halt != nil {
+		j.dropRunningBranches()
+	}
+	return untilNotified
+}
+
+// interruptWait resumes one parked call that needs no outcome, and reports whether there was one.
+func (j *Journal) interruptWait() bool {
+	for _, c := range j.open {
+		step, cancelled := c.step(), c.ctx.Err() != nil
+		inRetry := c.isRun() && step != nil && !hasEnded(step)
+		switch {
+		case !c.parked || c.committed:
+		case c.isWait() && cancelled:
+			c.release(context.Cause(c.ctx))
+			return true
+		case hasEnded(step) && step.Origin == nil:
+		case (c.isWait() || inRetry && !cancelled) && c.branch.isDoomed():
+			c.branch.abandoned = true
+			c.release(ErrSuspended)
+			return true
+		}
+	}
+	return false
 }
 
 // nextOutcome returns the open call that comes first in the known history, or nil.
 func (j *Journal) nextOutcome() (next *Call) {
 	lowest := j.history.known + 1
 	for _, c := range j.open {
-		if sequence := c.step().GetSequence(); sequence > 0 && sequence < lowest && c.member.call == c {
+		if sequence := c.step().GetSequence(); sequence > 0 && sequence < lowest && c.isInnermost() && !c.wantsTurn {
 			next, lowest = c, sequence
 		}
 	}
 	return next
 }
 
-func (j *Journal) deliver(c *Call) time.Duration {
+func (j *Journal) deliver(c *Call) {
 	if !c.parked {
-		return untilNotified
+		return
 	}
-	step := c.step()
-	completed := step.State == pb.StepState_STEP_STATE_COMPLETED
-	if !completed || !c.hasResult() || c.member != j.team.lastServed || len(j.team.race.receivers) > 0 {
-		if delay, settled := j.settleForOutcome(completed); !settled {
-			return delay
+	sequence := c.step().Sequence
+	j.logsBeforeOutcome(sequence)
+	j.history.seen, j.history.seenTime = max(j.history.seen, sequence), time.Now()
+	c.release(nil)
+}
+
+func (j *Journal) grantTurns(now moment) (granted bool) {
+	for _, c := range j.open {
+		if c.parked && c.wantsTurn && c.isDue(now) {
+			c.release(nil)
+			granted = true
 		}
 	}
-	if delay, open := j.passGate(step.Sequence); !open {
-		return delay
-	}
-	if delay := j.replayDelay(c); delay > 0 {
-		j.team.expireView()
-		return delay
-	}
-	if j.storeLostRace() {
-		return 0
-	}
-	j.checkTimers(c)
-	j.noteUnread(c)
-	j.logsBeforeOutcome(step.Sequence)
-	j.noteWinner(c)
-	j.history.seen, j.history.seenTime = max(j.history.seen, step.Sequence), time.Now()
-	j.team.lastServed = c.member
-	c.hold()
-	c.release(nil)
-	return untilNotified
+	return granted
 }
 
-// isArriving reports whether a call is about to wait for a signal, so that a poll would wrongly leave it out.
-func (c *Call) isArriving() bool {
-	return c.takesSignals() && !c.parked && !c.preparing && c.member.call == c
+func (c *Call) isInBackoff(now moment) bool {
+	return c.parked && c.wantsTurn && c.retryAt.After(now.time)
 }
 
-// isActive reports whether a call will make progress without an event at the broker.
-func (c *Call) isActive() bool {
+// isActive reports whether a call will make progress without an event at the broker. A suspension would discard the
+// deadline of a call.
+func (c *Call) isActive(now moment) bool {
 	if !c.parked {
-		return c.member.call == c
+		return c.isInnermost()
 	}
-	return hasEnded(c.step()) || c.inBackoff() && time.Until(c.retryAt) <= shortBackoff
+	return hasEnded(c.step()) || c.isInBackoff(now) && !now.draining && (c.HasDeadline || c.retryAt.Sub(now.time) <= shortBackoff)
 }

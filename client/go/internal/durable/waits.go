@@ -1,13 +1,11 @@
 package durable
 
 import (
-	"cmp"
+	"context"
 	"slices"
 	"time"
 
-	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/pb"
-	"penstock.internal/penstock/internal/warning"
 )
 
 // pollState describes the last poll.
@@ -16,146 +14,59 @@ type pollState struct {
 	seen    uint32
 	applied int
 	waits   []string
-	// The waits that took a signal after they had lost a race, by the signal's name.
-	takenByLoser map[string]string
-	stray        *straySignal
+	held    bool               // the broker has held it in vain, and no call has resumed since
+	cancel  context.CancelFunc // ends a held poll
 }
 
-// A straySignal has gone to the loser of a race, whose parent may or may not be waiting for it again.
-type straySignal struct {
-	step   string
-	parent *member
-	site   goroutines.Site
-	steps  int // that the handler had called
-	exited bool
-}
-
-// checkStraySignal warns unless the parent has reacted, and returns the scheduler's next delay.
-func (j *Journal) checkStraySignal() time.Duration {
-	if delay, settled := j.settle(false); !settled {
-		return delay
+func (p *pollState) interrupt() {
+	if p.cancel != nil {
+		p.cancel()
 	}
-	s := j.polls.stray
-	if moved := s.parent.exited != s.exited || s.parent.isOutside() && s.parent.site != s.site; !moved && len(j.used) == s.steps {
-		j.host.Warn(warning.AbandonedWait, s.step, "it took a signal after it had lost a race, and the handler has not reacted; cancel the context of an unused wait, or use Select")
-	}
-	j.polls.stray = nil
-	j.team.expireView()
-	return 0
 }
 
 func (c *Call) takesSignals() bool {
-	return c.kind == pb.StepKind_STEP_KIND_SIGNAL || c.kind == pb.StepKind_STEP_KIND_SELECT
+	return c.Kind == pb.StepKind_STEP_KIND_SIGNAL || c.Kind == pb.StepKind_STEP_KIND_SELECT
 }
 
-// noteSignal starts to watch the handler if a signal goes to a wait that was part of a race.
-func (j *Journal) noteSignal(c *Call) {
-	step, m := c.step(), c.member
-	for m != nil && !m.lost && !m.raced {
-		m = m.parent
-	}
-	if m == nil || !c.takesSignals() || step.TimedOut || step.TaskId != "" {
-		return
-	}
-	if m.lost && c.kind == pb.StepKind_STEP_KIND_SIGNAL {
-		if j.polls.takenByLoser == nil {
-			j.polls.takenByLoser = map[string]string{}
-		}
-		j.polls.takenByLoser[step.Type] = c.Name
-	}
-	// A parent that collects all results in a loop shows no reaction.
-	collecting := m.parent.isOutside() && m.parent.site == m.raceSite &&
-		!slices.ContainsFunc(j.open, func(o *Call) bool { return o.member.parent == m.parent && o.member.born > m.born })
-	if !collecting {
-		j.polls.stray = &straySignal{c.Name, m.parent, m.parent.site, len(j.used), m.parent.exited}
-	}
-}
-
-// warnAboutOmittedWaits reports a supposed loser whose signal will not wake the task. It may be a listener instead.
-func (j *Journal) warnAboutOmittedWaits(waits []*Call) {
+// awaitBroker polls or suspends when no call can resume. It returns the scheduler's next delay.
+func (j *Journal) awaitBroker(now moment) time.Duration {
+	var waits, signalWaits []string
 	for _, c := range j.open {
-		sameSignal := func(o *Call) bool { return o.kind == c.kind && o.step().GetType() == c.step().GetType() }
-		if c.takesSignals() && !hasEnded(c.step()) && !slices.ContainsFunc(waits, sameSignal) {
-			j.host.Warn(warning.AbandonedWait, c.Name, "it appears to have lost a race, so its signal will not wake the task; cancel the context of an unused wait, and run a listener with Parallel")
-		}
-	}
-}
-
-// noteWinner recognizes a race: goroutines that started together, while their parent receives from a channel.
-func (j *Journal) noteWinner(c *Call) {
-	j.noteSignal(c)
-	for winner := c.member; winner.parent != nil; winner = winner.parent {
-		if winner.managed || winner.parent.state != goroutines.Receiving {
-			continue
-		}
-		for _, m := range j.team.members {
-			if m.parent == winner.parent && m.born == winner.born {
-				if !m.lost {
-					m.raceSite = m.parent.site
-				}
-				m.lost = m != winner
+		if c.parked && !hasEnded(c.step()) && (!c.wantsTurn || c.isInBackoff(now)) {
+			if waits = append(waits, c.Name); c.takesSignals() {
+				signalWaits = append(signalWaits, c.Name)
 			}
 		}
 	}
-}
-
-// loser returns the call's goroutine or its ancestor if that has lost a race, or nil.
-func (c *Call) loser() *member {
-	m := c.member
-	for m != nil && !m.lost {
-		m = m.parent
-	}
-	return m
-}
-
-// isLeftBehind reports whether a loser's parent receives from a channel at another place than that of the race.
-func (m *member) isLeftBehind() bool {
-	return m.parent.state == goroutines.Receiving && m.parent.site != m.raceSite
-}
-
-// usedWaits returns the parked calls that the handler may still use, the most certain ones first.
-func (j *Journal) usedWaits() (waits []*Call) {
-	listening := slices.ContainsFunc(j.team.outside(), func(m *member) bool { return m.participant && !m.isBusy() })
-	// A short wait for a channel, without a new race, is probably for I/O or a timer.
-	early := time.Since(j.team.changeTime) < loserPatience && !slices.ContainsFunc(j.open, func(c *Call) bool { return c.loser() == nil })
-	for _, c := range j.open {
-		if !c.parked || hasEnded(c.step()) {
-			continue
+	switch {
+	case j.needsPoll(signalWaits):
+		j.poll(j.ctx, &pb.ApplyStepRequest_Poll{Waits: signalWaits}, nil)
+	case j.findCall(func(c *Call) bool { return c.isActive(now) }) != nil:
+		if j.findCall(func(c *Call) bool { return c.parked && !c.wantsTurn }) == nil {
+			return untilNotified
 		}
-		if loser := c.loser(); loser == nil || !c.takesSignals() || listening && loser.parent.call == nil && (!early || !loser.isLeftBehind()) {
-			waits = append(waits, c)
+		if delay := j.untilPeriodicPoll(); delay > 0 {
+			return delay
 		}
+		j.poll(j.ctx, &pb.ApplyStepRequest_Poll{Waits: signalWaits}, nil)
+	case j.uncalled() != nil:
+		j.resolveMismatch(j.uncalled())
+	case j.unverifiedMap() != nil:
+		j.mismatch(j.unverifiedMap().Name, itemsChanged)
+	case j.history.canHold && j.options.MayHold && !j.polls.held && !now.draining:
+		j.hold(waits)
+	default:
+		j.suspend(waits, now)
 	}
-	doubt := func(c *Call) int {
-		switch {
-		case c.loser() != nil:
-			return 2
-		case !c.member.managed:
-			return 1
-		}
-		return 0
-	}
-	slices.SortStableFunc(waits, func(a, b *Call) int {
-		return cmp.Or(cmp.Compare(doubt(a), doubt(b)), doubt(a)*cmp.Compare(b.member.born, a.member.born))
-	})
-	return waits
+	return 0
 }
 
-func signalWaits(waits []*Call) (names []string) {
-	for _, c := range waits {
-		if c.takesSignals() {
-			names = append(names, c.Name)
-		}
-	}
-	return names
-}
-
-func (j *Journal) needsPoll(waits []*Call) bool {
-	h, last, names := &j.history, &j.polls, signalWaits(waits)
-	if !last.time.IsZero() && last.seen == h.known && last.applied == h.applied && slices.Equal(last.waits, names) {
+func (j *Journal) needsPoll(waits []string) bool {
+	h, last := &j.history, &j.polls
+	if !last.time.IsZero() && last.seen == h.known && last.applied == h.applied && slices.Equal(last.waits, waits) {
 		return false
 	}
-	return h.known < h.last || h.signal || slices.ContainsFunc(j.open, func(c *Call) bool { return c.parked && hasEnded(c.step()) })
+	return h.known < h.last || h.signal || j.findCall(func(c *Call) bool { return c.parked && hasEnded(c.step()) }) != nil
 }
 
 // untilPeriodicPoll spaces the polls of a handler that waits but cannot be suspended.
@@ -164,20 +75,46 @@ func (j *Journal) untilPeriodicPoll() time.Duration {
 	return time.Until(j.history.seenTime.Add(quiet + min(quiet+50*time.Millisecond, time.Second)))
 }
 
-// poll returns the scheduler's next delay. An error aborts the run.
-func (j *Journal) poll(waits []*Call) time.Duration {
+// poll releases the lock meanwhile.
+func (j *Journal) poll(ctx context.Context, poll *pb.ApplyStepRequest_Poll, handled []*Failure) {
 	h, last := &j.history, &j.polls
-	last.seen, last.applied, last.waits, h.signal = h.known, h.applied, signalWaits(waits), false
-	if j.apply(pollRequest(last.seen, last.waits), nil) == nil {
-		for _, c := range waits {
-			c.committed = c.takesSignals() && c.step().Sequence == last.seen+1
+	poll.Seen = h.known
+	if !poll.Hold {
+		last.seen, last.applied, last.waits, h.signal = h.known, h.applied, poll.Waits, false
+	}
+	// An error has either halted the run or interrupted a held poll.
+	if j.apply(ctx, &pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Poll_{Poll: poll}}, handled) == nil {
+		for _, c := range j.open {
+			c.committed = c.committed || c.takesSignals() && c.step().GetSequence() == poll.Seen+1
 		}
 	}
 	last.time = time.Now()
-	j.team.expireView()
-	return 0
 }
 
-func pollRequest(seen uint32, waits []string) *pb.ApplyStepRequest {
-	return &pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Poll_{Poll: &pb.ApplyStepRequest_Poll{Seen: seen, Waits: waits}}}
+// hold lets the broker keep the run alive through a short wait. It leaves half of the time until the run's deadline.
+func (j *Journal) hold(waits []string) {
+	limit := untilNotified
+	if deadline, ok := j.open[0].ctx.Deadline(); ok {
+		limit = time.Until(deadline) / 2
+	}
+	ctx, cancel := context.WithTimeout(j.ctx, limit)
+	defer cancel()
+	defer context.AfterFunc(j.options.Drain, cancel)()
+	known := j.history.known
+	j.polls.cancel = cancel
+	j.poll(ctx, &pb.ApplyStepRequest_Poll{Waits: waits, Hold: true}, j.failuresBeforeWaits())
+	j.polls.held = j.history.known == known
+}
+
+// suspend halts the run. If a drain has kept a body from starting, the task is released instead.
+func (j *Journal) suspend(waits []string, now moment) {
+	if handled := j.failuresBeforeWaits(); len(handled) > 0 {
+		j.poll(j.ctx, &pb.ApplyStepRequest_Poll{}, handled)
+		return
+	}
+	j.logsBeforeSuspension()
+	j.keepOutput()
+	j.ending.Drained = j.findCall(func(c *Call) bool { return c.wantsTurn && !c.isInBackoff(now) }) != nil
+	j.ending.Awaited = waits
+	j.halt(ErrSuspended)
 }

@@ -3,7 +3,6 @@ package errstate
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"reflect"
 	"slices"
 	"strings"
@@ -11,8 +10,7 @@ import (
 
 // A State is a serializable error. Its JSON form is a stored format.
 type State struct {
-	Nodes     []*node `json:"errors"` // the error itself, then those that it refers to
-	Truncated bool    `json:"truncated,omitempty"`
+	Nodes []*node `json:"errors"` // the error itself, then those that it refers to
 }
 
 type node struct {
@@ -23,7 +21,6 @@ type node struct {
 	Is        []string `json:"is,omitempty"` // the registered errors that its Is method accepts
 	Timeout   *bool    `json:"timeout,omitempty"`
 	Temporary bool     `json:"temporary,omitempty"`
-	Global    bool     `json:"global,omitempty"`
 }
 
 func (n *node) key() string { return n.Type + " " + n.Text }
@@ -61,7 +58,6 @@ type encoder struct {
 
 func (e *encoder) spend(bytes int) bool {
 	if bytes > e.budget {
-		e.Truncated = true
 		return false
 	}
 	e.budget -= bytes
@@ -80,7 +76,7 @@ func (e *encoder) add(err error) int {
 	}
 	n := describe(err)
 	if room := e.budget / 2; len(n.Text) > room {
-		n.Text, e.Truncated = strings.ToValidUTF8(n.Text[:room], ""), true
+		n.Text = strings.ToValidUTF8(n.Text[:room], "")
 	}
 	e.budget -= len(n.Text)
 	e.Nodes, e.errs = append(e.Nodes, n), append(e.errs, err)
@@ -90,9 +86,7 @@ func (e *encoder) add(err error) int {
 			n.Wraps = append(n.Wraps, e.add(inner))
 		}
 	}
-	if n.Type == plainType {
-		n.Global = isGlobal(err) || !isGlobal(io.EOF)
-	} else if n.Type != wrapperType {
+	if n.Type != plainType && n.Type != wrapperType {
 		n.Fields = e.encode(reflect.ValueOf(err), "", 0)
 	}
 	return index
@@ -113,11 +107,4 @@ func (n *node) recordMethods(err error) {
 			}
 		}
 	}
-}
-
-// isGlobal recognizes the errors.New of a package-level variable, which callers may compare with ==. Optimized builds
-// allocate it in the data segment, far from the heap.
-func isGlobal(err error) bool {
-	a, b := reflect.ValueOf(err).Pointer(), reflect.ValueOf(&types).Pointer()
-	return max(a, b)-min(a, b) < 1<<30
 }

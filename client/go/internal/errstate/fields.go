@@ -3,11 +3,13 @@ package errstate
 import (
 	"cmp"
 	"fmt"
+	"net"
+	"net/http"
+	"net/url"
 	"reflect"
-	"regexp"
-	"strings"
 	"time"
 
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -22,14 +24,43 @@ type value struct {
 
 const depthMax, valueOverhead = 12, 16
 
-var (
-	credential = regexp.MustCompile(`(?i)(authorization|cookie|password|secret|(api|secret|private).?key|(access|auth|refresh|session|bearer|-|^)_?token)$`)
-	mutexType  = regexp.MustCompile(`^\*?sync\.(RW)?Mutex$`)
-)
+var errorType, responseType = reflect.TypeFor[error](), reflect.TypeFor[http.Response]()
 
 // field gives access to a field of an addressable struct, even if it is unexported.
 func field(of reflect.Value, index int) reflect.Value {
 	return reflect.NewAt(of.Field(index).Type(), of.Field(index).Addr().UnsafePointer()).Elem()
+}
+
+// isStored reports whether an error's field of this type is stored. Other objects, such as requests and clients, may hold
+// credentials. The value of an interface is checked again.
+func isStored(t reflect.Type) bool {
+	if t.Implements(errorType) || reflect.PointerTo(t).Implements(errorType) {
+		return true
+	}
+	switch t {
+	case reflect.TypeFor[time.Time](), reflect.TypeFor[status.Status](), responseType,
+		reflect.TypeFor[net.TCPAddr](), reflect.TypeFor[net.UDPAddr](), reflect.TypeFor[net.UnixAddr]():
+		return true
+	}
+	switch t.Kind() {
+	case reflect.Pointer:
+		return t.Elem().Kind() != reflect.Pointer && isStored(t.Elem())
+	case reflect.Slice, reflect.Array:
+		return t.Elem().Kind() == reflect.Uint8 || t.Elem().Implements(errorType)
+	case reflect.Struct:
+		return wrapsResponse(t)
+	}
+	return t.Kind() != reflect.Map
+}
+
+func wrapsResponse(t reflect.Type) bool {
+	inner, found := t.FieldByName("Response")
+	return found && inner.Anonymous && inner.Type == reflect.PointerTo(responseType)
+}
+
+// isBase reports whether a field's own fields are promoted to those of the error.
+func isBase(info reflect.StructField) bool {
+	return info.Anonymous && info.Type.Kind() == reflect.Struct && info.Type != reflect.TypeFor[http.Request]() && info.Type != reflect.TypeFor[url.URL]()
 }
 
 // encode reads unexported fields only from the package `home`, which is that of the outermost struct.
@@ -43,7 +74,7 @@ func (e *encoder) encode(v reflect.Value, home string, depth int) *value {
 			return &value{Error: &index}
 		}
 		name := typeName(v.Elem().Type())
-		if _, known := types.Load(name); !known {
+		if _, known := types.Load(name); !known || !isStored(v.Elem().Type()) {
 			return nil
 		}
 		return &value{Text: name, Items: []*value{e.encode(v.Elem(), home, depth+1)}}
@@ -51,10 +82,10 @@ func (e *encoder) encode(v reflect.Value, home string, depth int) *value {
 	switch special := v.Interface().(type) {
 	case time.Time:
 		return e.encodeBytes(special.MarshalBinary())
-	case proto.Message:
-		if isMessage(special) {
-			return e.encodeBytes(proto.Marshal(special))
-		}
+	case status.Status:
+		return &value{Fields: map[string]*value{v.Type().Field(0).Name: e.encodeBytes(proto.Marshal(special.Proto()))}}
+	case http.Response: // its body is a stream, which only the application may read
+		return &value{Fields: map[string]*value{"Status": {Text: special.Status}, "StatusCode": {Text: fmt.Sprint(special.StatusCode)}}}
 	}
 	out := &value{}
 	switch kind := v.Kind(); {
@@ -71,17 +102,11 @@ func (e *encoder) encode(v reflect.Value, home string, depth int) *value {
 		out.Items = []*value{e.encode(v.Elem(), home, depth+1)}
 	case kind == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8:
 		return e.encodeBytes(v.Bytes(), nil)
-	case (kind == reflect.Slice || kind == reflect.Array) && e.spend(v.Len()):
+	case (kind == reflect.Slice || kind == reflect.Array) && isStored(v.Type().Elem()) && e.spend(v.Len()):
 		for i := range v.Len() {
 			out.Items = append(out.Items, e.encode(v.Index(i), home, depth+1))
 		}
-	case kind == reflect.Map && e.spend(v.Len()):
-		for key, item := range v.Seq2() {
-			if !credential.MatchString(key.String()) {
-				out.Items = append(out.Items, e.encode(key, home, depth+1), e.encode(item, home, depth+1))
-			}
-		}
-	case kind == reflect.Struct && (home == "" || isPlainData(v.Type())):
+	case kind == reflect.Struct:
 		out.Fields = e.encodeFields(v, cmp.Or(home, v.Type().PkgPath()), depth+1)
 	default:
 		return nil
@@ -89,27 +114,11 @@ func (e *encoder) encode(v reflect.Value, home string, depth int) *value {
 	return out
 }
 
-// isMessage excludes a struct that only embeds a message.
-func isMessage(message proto.Message) bool {
-	return try(func() bool { return message.ProtoReflect().Interface() == message })
-}
-
 func (e *encoder) encodeBytes(data []byte, err error) *value {
 	if err != nil || !e.spend(len(data)) {
-		e.Truncated = true
 		return nil
 	}
 	return &value{Bytes: data}
-}
-
-// isPlainData excludes key material, and objects that other goroutines may be modifying.
-func isPlainData(t reflect.Type) bool {
-	for i := range t.NumField() {
-		if mutexType.MatchString(t.Field(i).Type.String()) {
-			return false
-		}
-	}
-	return !strings.HasPrefix(t.PkgPath(), "crypto/")
 }
 
 func (e *encoder) encodeFields(v reflect.Value, home string, depth int) map[string]*value {
@@ -118,10 +127,11 @@ func (e *encoder) encodeFields(v reflect.Value, home string, depth int) map[stri
 		clone.Set(v)
 		v = clone
 	}
+	_, isMessage := v.Addr().Interface().(proto.Message) // whose unexported fields are caches
 	fields := map[string]*value{}
 	for i := range v.NumField() {
 		info := v.Type().Field(i)
-		if !info.IsExported() && info.PkgPath != home || info.Type.Kind() != reflect.Bool && credential.MatchString(info.Name) {
+		if !info.IsExported() && (info.PkgPath != home || isMessage) || !isStored(info.Type) && !isBase(info) {
 			continue
 		}
 		if content := e.encode(field(v, i), home, depth); content != nil {

@@ -42,7 +42,7 @@ func init() {
 		errors.Join(io.EOF, io.EOF), fmt.Errorf("%w%w", io.EOF, io.EOF), status.Error(codes.Unknown, ""), syscall.Errno(0),
 		&fs.PathError{}, &os.LinkError{}, &os.SyscallError{}, &net.OpError{}, &net.DNSError{}, &net.AddrError{}, &url.Error{},
 		&strconv.NumError{}, &json.SyntaxError{}, &time.ParseError{},
-		// Values of interface fields.
+		// Values of interface fields. Only earlier versions stored the slices and maps.
 		&net.TCPAddr{}, &net.UDPAddr{}, &net.UnixAddr{}, "", false, 0, int32(0), int64(0), uint64(0), 0.0, json.Number(""),
 		time.Time{}, time.Second, []any{}, []string{}, map[string]any{}, map[string]string{},
 	)

@@ -8,20 +8,13 @@ import (
 	"slices"
 )
 
-// Restore returns the error. If some check could tell it from the original, inexact names the responsible part.
-func (s State) Restore() (inexact string, _ error) {
-	d := s.decode()
-	if s.Truncated {
-		d.inexact = "an error of this size"
-	}
-	return d.inexact, d.restore(0)
-}
+// Restore returns the error.
+func (s State) Restore() error { return s.decode().restore(0) }
 
 // A decoder is immutable once State.decode has returned it.
 type decoder struct {
-	nodes   []*node
-	errs    map[int]error
-	inexact string
+	nodes []*node
+	errs  map[int]error
 }
 
 func (s State) decode() *decoder {
@@ -41,11 +34,6 @@ func (d *decoder) restore(index int) error {
 	err := d.original(n)
 	if err == nil {
 		err = d.substitute(n)
-		if n.Global && index == 0 {
-			d.inexact = fmt.Sprintf("the error variable %q", n.Text)
-		} else if n.Type != plainType && n.Type != wrapperType {
-			d.inexact = "the error type " + n.Type
-		}
 	}
 	d.errs[index] = err
 	return err
@@ -74,7 +62,9 @@ func (d *decoder) equals(n *node, target error) bool {
 		return false
 	}
 	t, flat := reflect.TypeOf(target), &decoder{}
-	return reflect.DeepEqual(flat.build(n, t), flat.build(Capture(target, 1<<20).Nodes[0], t))
+	// Earlier versions stored more fields, which another capture drops.
+	reduce := func(err error) error { return try(func() error { return flat.build(Capture(err, 1<<20).Nodes[0], t) }) }
+	return reflect.DeepEqual(reduce(flat.build(n, t)), reduce(target))
 }
 
 func (d *decoder) substitute(n *node) error {

@@ -69,6 +69,8 @@ type Options struct {
 	// OnGiveUp, if set, is called when a task is no longer ours although its handler has not returned. It must not call the
 	// core.
 	OnGiveUp func(*Run, Reason)
+	// OnDrain, if set, is called when the drain starts. It must not call the core.
+	OnDrain func()
 }
 
 // A Core belongs to its owner's lock.
@@ -422,6 +424,9 @@ func (c *Core) Drain() {
 		return
 	}
 	c.draining = true
+	if c.options.OnDrain != nil {
+		c.options.OnDrain()
+	}
 	for _, id := range slices.Sorted(maps.Keys(c.runs)) {
 		if run := c.runs[id]; run.state != running {
 			c.report(run, Released(false), 0)
@@ -446,7 +451,7 @@ func (c *Core) HandBackRunning() {
 	for _, id := range slices.Sorted(maps.Keys(c.runs)) {
 		run := c.runs[id]
 		if run.reason == TimedOut {
-			c.report(run, timedOut(run), run.started+run.Delivery.RunTimeout.AsDuration())
+			c.report(run, timedOut(run), run.timeoutAt)
 		} else {
 			c.report(run, Released(run.state == running), 0)
 			last := c.pending[len(c.pending)-1] // as one that never began: its run does not count

@@ -48,9 +48,21 @@ func (c *Core) begin(runs []*Run, now time.Duration) {
 	for _, run := range runs {
 		run.state, run.started = running, now
 		if timeout := run.Delivery.RunTimeout.AsDuration(); timeout > 0 {
-			c.deadlines.add(run, now+timeout)
+			run.timeoutAt = now + timeout
+			c.deadlines.add(run, run.timeoutAt)
 		}
 	}
+}
+
+// RestartTimeout starts a run's timeout again, and reports whether the run had one that was still counting.
+func (c *Core) RestartTimeout(run *Run, timeout, now time.Duration) bool {
+	if run.state != running || run.reason != NotCancelled || now >= run.timeoutAt {
+		return false
+	}
+	run.timeoutAt = now + timeout
+	c.deadlines.remove(run)
+	c.deadlines.add(run, run.timeoutAt)
+	return true
 }
 
 // OnFinish takes what a handler said when it returned: its slot is free.
@@ -74,7 +86,7 @@ func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	} else {
 		c.shortRuns = 0
 	}
-	if timeout := run.Delivery.RunTimeout.AsDuration(); timeout > 0 && now-run.started >= timeout && run.reason == NotCancelled {
+	if run.timeoutAt > 0 && now >= run.timeoutAt && run.reason == NotCancelled {
 		run.reason = TimedOut // its context knew before OnTime did
 	}
 	if run.reason == Shutdown || run.reason != NotCancelled && !isCompleted(message) {

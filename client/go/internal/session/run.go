@@ -51,6 +51,8 @@ type Run struct {
 	logBytes int
 	report   *pb.ProgressReport // as told last; nil: nothing was
 
+	timeoutAt time.Duration // when its run timeout passes; 0: never
+
 	startFrame uint64 // that carried the start of a last attempt
 	inHello    bool   // a hello listed it as started
 	resumed    bool   // and the broker resumed the session
@@ -161,7 +163,7 @@ func sizeOf(message *pb.TaskOutcome) int {
 		size += 1 + protowire.SizeBytes(len(step))
 	}
 	if failure := message.GetFailed().GetError(); failure != nil {
-		size += len(failure.Type) + len(failure.Message) + len(failure.Detail)
+		size += len(failure.Type) + len(failure.Message) + len(failure.Detail) + len(message.GetFailed().Step)
 		for _, name := range failure.BaseTypes {
 			size += 1 + protowire.SizeBytes(len(name))
 		}

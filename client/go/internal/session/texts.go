@@ -15,6 +15,7 @@ import (
 const (
 	progressTextMax = 1 << 10
 	errorTypeMax    = 256
+	stepNameMax     = 256
 	contentTypeMax  = 128
 )
 
@@ -80,6 +81,7 @@ func (l *Limits) clean(message *pb.TaskOutcome) int {
 		}
 	}
 	if failure := message.GetFailed(); failure != nil {
+		failure.Step = cleanText(failure.Step, stepNameMax)
 		failure.Error.Type = cleanText(failure.Error.Type, errorTypeMax)
 		failure.Error.Message = cleanError(failure.Error.Message, l.ErrorText)
 		failure.Error.Detail = cleanError(failure.Error.Detail, l.ErrorText)

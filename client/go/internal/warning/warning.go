@@ -14,19 +14,8 @@ import (
 // A Code identifies a kind of warning in all libraries.
 type Code string
 
-// The codes that this library raises.
-const (
-	AbandonedWait       Code = "abandoned-wait"
-	BusyBranch          Code = "busy-branch"
-	CleanupAtSuspension Code = "cleanup-at-suspension"
-	InexactError        Code = "inexact-error"
-	InterruptedStep     Code = "interrupted-step"
-	NativeTimer         Code = "native-timer"
-	RandomSelect        Code = "random-select"
-	RenamedStep         Code = "renamed-step"
-	ReplayDiverged      Code = "replay-diverged"
-	UnflushedSpool      Code = "unflushed-spool"
-)
+// UnflushedSpool is the only code that this library raises.
+const UnflushedSpool Code = "unflushed-spool"
 
 const (
 	interval   = time.Hour
