@@ -14,14 +14,14 @@
     - handlers: *lost
     - {do: fetch, task: *tolerant, ok: {result: old, stale: true}}
 
-- rule: an unavailable result rejects the handler that reads it, and the child does not run again
+- rule: an unavailable result stops the handler that reads it, and the child does not run again
   given:
     - handlers: {outcome: steps, steps: [{call: one, task: {type: child}}]}
     - {handlers: *lost, type: child}
     - {do: work, types: [{type: work}, {type: child}]}
     - {do: enqueue, task: {}, ok: {task_id: !as task}}
   then:
-    - &dead {do: wait, task_id: $task, ok: {state: dead, dead_reason: rejected, error: {message: !has unavailable}}}
+    - &stopped {task: $task, until: {state: blocked, stop: {step: one, message: !has unavailable}}}
     - {do: retry, task_id: $task}
-    - *dead
+    - *stopped
     - {do: queue.get, queue: $queue, ok: {stats: {completed_total: 1}}}
