@@ -96,7 +96,7 @@ for (const [name, waits] of Object.entries(changedWaits)) {
 
 test('a snooze before the first step is no mismatch', async (t) => {
   const { task } = await deploy(t, original, () => Promise.reject(new Snooze('1h')));
-  await until(async () => (await client.get(task)).state === 'scheduled');
+  await until(async () => (await client.get(task)).state === 'retryable');
 });
 
 test('the iterator of a map can call steps, and a callback can call one late', async (t) => {

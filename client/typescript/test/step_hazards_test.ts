@@ -60,12 +60,12 @@ test('a native timeout around a wait is refused', async (t) => {
 test('a branch that waits for a lock of another branch is suspended', async (t) => {
   const { task } = await start(t, (step) => {
     const lock = latch();
-    const first = async () => lock.open(void (await step.waitForSignal('go')));
+    const first = () => step.waitForSignal('go').then(() => (lock.open(), 1));
     return Promise.all([first(), lock.then(() => step.run('second', () => 2))]);
   });
   await waitForStep(client, task.id, 'go', { timeout: '2m' });
   await client.signal(task, 'go');
-  assert.deepEqual(await task.result(), [null, 2]);
+  assert.deepEqual(await task.result(), [1, 2]);
 });
 
 test('the body after the last allowed step does not run', async (t) => {

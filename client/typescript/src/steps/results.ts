@@ -1,16 +1,17 @@
 // Decodes the stored values of steps.
-import { PenstockError } from '../errors';
 import type { StepValue } from '../gen/messages';
 import { decodeValue, type AnyCodec } from '../payload';
 import { unavailableType } from '../unavailable_result';
 import { noBytes } from '../wire';
 import { reportError } from '../worker/error_report';
-import { mismatch } from './errors';
+import { mismatch, WorkflowStopped } from './errors';
 import { ApplicationError } from './operation';
 
 export function decodeResult(step: string, value: StepValue | undefined, codec?: AnyCodec): unknown {
-  if (value?.contentType === unavailableType)
-    throw new PenstockError('INVALID_ARGUMENT', 'a child completed, but its result is unavailable');
+  if (value?.contentType === unavailableType) {
+    const remedy = `run the step again with \`penstock workflow retry ID --from ${step}\``;
+    throw new WorkflowStopped('mismatch', step, `a child completed, but its result is unavailable; ${remedy}`);
+  }
   try {
     return decodeValue(value?.data ?? noBytes, value?.contentType ?? '', codec, 'result');
   } catch (cause) {

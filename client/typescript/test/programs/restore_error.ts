@@ -17,7 +17,7 @@ function OldStyle(): void {}
 inherits(OldStyle, Error);
 const importLate = () => class Late extends Error {};
 
-registerErrors(HttpError);
+registerErrors(HttpError, OldStyle as never);
 
 if (process.argv[2] === undefined) {
   const members = [new HttpError('gone'), Object.create(OldStyle.prototype), new (importLate())()];
