@@ -69,10 +69,6 @@ absl::StatusOr<v1::ApplyStepResponse> Connection::Apply(const std::string& step,
   return response;
 }
 
-bool Connection::MayHold() {
-  return sink_.holds_polls() && !draining() && context_.deadline() - WallNow() > Transport::kHoldTimeout;
-}
-
 absl::StatusOr<v1::ApplyStepResponse> Connection::Hold(const std::string& step, v1::ApplyStepRequest& request) {
   request.set_task_id(context_.id().ToString());
   request.set_fencing_token(context_.fencing_token());

@@ -27,8 +27,7 @@ class Connection {
   absl::StatusOr<v1::ReadStepResultsResponse> ReadChildren(const std::string& step, uint32_t offset);
   // A held poll can fail without halting the run.
   absl::StatusOr<v1::ApplyStepResponse> Apply(const std::string& step, v1::ApplyStepRequest& request);
-  // Whether the run can spend the time of a held poll.
-  bool MayHold();
+  bool MayHold() const { return sink_.holds_polls() && !draining(); }
   bool draining() const { return sink_.drain_token().stop_requested(); }
 
   // An error halts the run.

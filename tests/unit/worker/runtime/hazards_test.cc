@@ -2,7 +2,6 @@
 
 #include <cmath>
 #include <latch>
-#include <thread>
 
 #include "broker/test_broker.h"
 #include "client/client.h"

@@ -1,9 +1,8 @@
-// Concurrent steps without gRPC, for ThreadSanitizer. The broker is an older one, which has no history.
+// Concurrent steps without gRPC, for ThreadSanitizer.
 
 #include <future>
-#include <latch>
 #include <map>
-#include <thread>
+#include <stop_token>
 
 #include "common/mutex.h"
 #include "common/status.h"
@@ -15,10 +14,13 @@
 namespace penstock::steps::threads_test {
 
 using ::testing::ElementsAre;
+using ::testing::HasSubstr;
 
 // Stores the steps of one task. Waits never end.
 class StepStore : public Executor::Observer, public Transport {
  public:
+  StepStore() { SetStepsLeft(1'000); }
+
   absl::StatusOr<v1::ReadStepsResponse> Send(const v1::ReadStepsRequest&, std::stop_token) override {
     MutexLock lock(mu_);
     return stored_;
@@ -56,6 +58,19 @@ class StepStore : public Executor::Observer, public Transport {
     return std::vector<bool>(next.size(), true);
   }
 
+  void SetStepsLeft(uint32_t count) {
+    MutexLock lock(mu_);
+    stored_.mutable_history()->set_steps_left(count);
+  }
+  // Adds a race marker of an older library.
+  void AddMarker() {
+    MutexLock lock(mu_);
+    v1::ApplyStepRequest marker;
+    marker.set_name("(lost race after 0)");
+    marker.mutable_run();
+    Apply(marker);
+    stored_.mutable_steps()->rbegin()->set_required(false);
+  }
   Outcome TakeOutcome() {
     MutexLock lock(mu_);
     while (outcomes_.empty()) changed_.Wait(mu_);
@@ -76,6 +91,10 @@ class StepStore : public Executor::Observer, public Transport {
     step.set_kind(request.has_signal() ? v1::STEP_KIND_SIGNAL : v1::STEP_KIND_RUN);
     step.set_state(request.has_signal() ? v1::STEP_STATE_RUNNING : v1::STEP_STATE_PENDING);
     if (request.has_start()) return step;
+    step.set_type(request.signal().name());
+    step.set_required(true);
+    *step.mutable_origin() = request.origin();
+    stored_.mutable_history()->set_steps_left(stored_.history().steps_left() - 1);
     if (request.has_run()) {
       step.set_state(request.run().has_error() ? v1::STEP_STATE_FAILED : v1::STEP_STATE_COMPLETED);
       *step.mutable_error() = request.run().error();
@@ -128,57 +147,115 @@ TEST_F(StepThreadsTest, BranchesRunEachBodyOnceAndThenSuspend) {
   EXPECT_EQ(bodies, 40);
 }
 
-TEST_F(StepThreadsTest, CancelledWaitDoesNotSuspend) {
-  absl::Status waited;
-  const Outcome outcome = RunOnce([&](TaskContext& context) {
-    std::jthread waiter;
-    return context.Step("work", [&] {
-      waiter = std::jthread([&](std::stop_token stop) {
-        waited = context.WithStopToken(std::move(stop)).WaitForSignal("abort").status();
-      });
-      store_->WaitForSteps(1);
-    });
-  });
-  EXPECT_EQ(outcome.kind(), Outcome::Kind::kDone);
-  EXPECT_TRUE(absl::IsCancelled(waited) && !IsSuspended(waited)) << waited;
-}
-
-TEST_F(StepThreadsTest, ThreadThatMissesTheSuspensionGetsAnotherRun) {
-  const auto mail = [](TaskContext& context) { return context.Step("mail", [] {}); };
-  const Outcome first = RunOnce([&](TaskContext& context) {
-    const absl::Status reply = context.WaitForSignal("reply").status();
-    EXPECT_TRUE(IsSuspended(std::async(std::launch::async, mail, std::ref(context)).get()));
-    return reply;
-  });
-  EXPECT_EQ(first.delay(), absl::ZeroDuration());
-  const Outcome second = RunOnce([&](TaskContext& context) {
-    const auto mailed = std::async(std::launch::async, mail, std::ref(context));
-    return context.WaitForSignal("reply").status();
-  });
-  EXPECT_THAT(second.awaited_steps(), ElementsAre("reply"));
-  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("reply", "mail"));
-}
-
-TEST_F(StepThreadsTest, ThreadThatReadsTheErrorOfASiblingMakesItFinal) {
-  const Outcome outcome = RunOnce([&](TaskContext& context) {
-    const auto order = [&] {
-      std::latch packing(1);
-      auto shipped = std::async(std::launch::async, [&] {
-        packing.wait();
-        return context.Step("ship", [] { return absl::UnavailableError("no courier"); });
-      });
-      RETURN_IF_ERROR(context.Step("pack", [&] {
-        packing.count_down();
-        shipped.wait();
-      }));
-      const absl::Status status = shipped.get();
-      RETURN_IF_ERROR(context.Step("refund", [] {}));
-      return status;
+TEST_F(StepThreadsTest, BranchCancelsAWaitInEveryRun) {
+  const auto handler = [&](TaskContext& context) {
+    std::stop_source stop;
+    const auto wait = [&] {
+      EXPECT_EQ(context.WithStopToken(stop.get_token()).WaitForSignal("abort").status().message(),
+                "the handler cancelled step abort");
+      return absl::OkStatus();
     };
-    return std::async(std::launch::async, order).get();
+    const auto work = [&] {
+      RETURN_IF_ERROR(context.Step("work", [] {}));
+      stop.request_stop();
+      return absl::OkStatus();
+    };
+    RETURN_IF_ERROR(context.Parallel({wait, work}));
+    return context.WaitForSignal("go").status();
+  };
+  for (int run = 0; run < 2; ++run) EXPECT_THAT(RunOnce(handler).awaited_steps(), ElementsAre("go"));
+}
+
+TEST_F(StepThreadsTest, BodyMayNotCancelAWait) {
+  const Outcome outcome = RunOnce([&](TaskContext& context) {
+    std::stop_source stop;
+    const auto body = [&] {
+      store_->WaitForSteps(1);
+      stop.request_stop();
+    };
+    return context.Parallel({[&] { return context.WithStopToken(stop.get_token()).WaitForSignal("abort").status(); },
+                             [&] { return context.Step("work", body); }});
   });
-  EXPECT_EQ(outcome.kind(), Outcome::Kind::kReject);
-  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("ship", "pack", "refund"));
+  EXPECT_EQ(outcome.stop().reason, Stop::kInvalidStep);
+  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("abort", "work"));
+}
+
+TEST_F(StepThreadsTest, StopTokenAroundASequentialWaitIsRefused) {
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    const std::stop_source timer;
+    return context.WithStopToken(timer.get_token()).WaitForSignal("go").status();
+  });
+  EXPECT_EQ(outcome.stop().reason, Stop::kInvalidStep);
+  EXPECT_THAT(outcome.error().message, HasSubstr("Select"));
+  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre());
+}
+
+TEST_F(StepThreadsTest, StepOnAnotherThreadIsRefused) {
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    std::async(std::launch::async, [&] { context.Step("mail", [] { ADD_FAILURE(); }).IgnoreError(); }).get();
+    return absl::OkStatus();
+  });
+  EXPECT_EQ(outcome.stop().reason, Stop::kInvalidStep);
+  EXPECT_THAT(outcome.error().message, HasSubstr("Parallel"));
+}
+
+TEST_F(StepThreadsTest, NestedStepIsRefusedAndItsBodyIsNotStored) {
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    return context.Step("outer", [&] { context.Step("inner", [] { ADD_FAILURE(); }).IgnoreError(); });
+  });
+  EXPECT_EQ(outcome.stop().step, "inner");
+  EXPECT_THAT(outcome.error().message, HasSubstr("inside step outer"));
+  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre());
+}
+
+TEST_F(StepThreadsTest, BodyMayUseParallelForPlainWork) {
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    const auto mail = [&] { return context.Enqueue("q", "mail", ""); };
+    return context.Step("mails", [&] { return context.Parallel({mail, mail}); });
+  });
+  ASSERT_EQ(outcome.kind(), Outcome::Kind::kDone);
+  EXPECT_NE(outcome.follow_ups(), nullptr);
+}
+
+TEST_F(StepThreadsTest, BranchThatHoldsUpAnOutcomeIsRefusedInDepth) {
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    std::promise<absl::Status> packed;
+    const auto pack = [&] {
+      packed.set_value(context.Step("pack", [] {}));
+      return absl::OkStatus();
+    };
+    return context.Parallel({pack, [future = packed.get_future().share()] { return future.get(); }});
+  });
+  EXPECT_EQ(outcome.stop().reason, Stop::kInvalidStep);
+  EXPECT_THAT(outcome.error().message, HasSubstr("held up"));
+}
+
+TEST_F(StepThreadsTest, NewBranchDoesNotStartWhileAStoredStepIsUncalled) {
+  RunOnce([](TaskContext& context) {
+    RETURN_IF_ERROR(context.Step("pack", [] {}));
+    return context.Step("ship", [] {});
+  });
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    return context.Parallel(
+        {[&] { return context.Step("pack", [] {}); }, [&] { return context.Step("refund", [] { ADD_FAILURE(); }); }});
+  });
+  EXPECT_EQ(outcome.stop().reason, Stop::kMismatch);
+  EXPECT_EQ(outcome.stop().step, "ship");
+}
+
+TEST_F(StepThreadsTest, StoredRaceMarkerIsSkipped) {
+  store_->AddMarker();
+  EXPECT_EQ(RunOnce([](TaskContext& context) { return context.Step("mail", [] {}); }).kind(), Outcome::Kind::kDone);
+}
+
+TEST_F(StepThreadsTest, StepLimitIsCheckedBeforeTheBody) {
+  store_->SetStepsLeft(1);
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    RETURN_IF_ERROR(context.Step("last", [] {}));
+    return context.Step("excess", [] { ADD_FAILURE(); });
+  });
+  EXPECT_EQ(outcome.stop().reason, Stop::kInvalidStep);
+  EXPECT_EQ(outcome.stop().step, "excess");
 }
 
 TEST_F(StepThreadsTest, ExceptionReportsItsBaseClassesAndCauses) {

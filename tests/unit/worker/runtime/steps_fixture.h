@@ -60,6 +60,16 @@ class DurableStepsTest : public ::testing::Test {
                ? "completed"
                : task.attempts.back().error_type + ": " + task.attempts.back().error_message;
   }
+  // The step and message of the stop, once the workflow has stopped for this reason.
+  std::string Stopped(WorkflowStop::Reason reason = WorkflowStop::Reason::kMismatch) {
+    TaskInfo task;
+    Until([&] {
+      task = client_->GetTask(id_).value();
+      return task.finished() || (task.stop && task.state == TaskState::kBlocked);
+    });
+    if (!task.stop || task.stop->reason != reason) return "not stopped for this reason";
+    return task.stop->step + " | " + task.stop->message;
+  }
   StepInfo Stored(TaskId task, const std::string& name) {
     const WorkflowInfo workflow = client_->GetWorkflow(task).value();
     for (const StepInfo& step : workflow.steps) {
@@ -76,6 +86,7 @@ class DurableStepsTest : public ::testing::Test {
   absl::Status FailOnce() { return ++bodies_ == 1 ? NoCourier() : absl::OkStatus(); }
 
   std::atomic<int> runs_ = 0;
+  std::atomic<bool> deployed_ = false;
   std::atomic<int> bodies_ = 0;
   std::atomic<int> children_ = 0;
   TaskId id_;

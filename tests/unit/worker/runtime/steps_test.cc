@@ -53,7 +53,7 @@ TEST_F(DurableStepsTest, UncaughtErrorIsRetriedAlthoughASiblingContinues) {
   EXPECT_EQ(End(), "completed");
 }
 
-TEST_F(DurableStepsTest, ReplayThatMissesACatchClauseIsRejected) {
+TEST_F(DurableStepsTest, ReplayThatMissesACatchClauseStops) {
   struct Declined : std::exception {};
   Start([&](TaskContext& context) {
     try {
@@ -65,8 +65,7 @@ TEST_F(DurableStepsTest, ReplayThatMissesACatchClauseIsRejected) {
     }
   });
   Wake();
-  EXPECT_THAT(End(), HasSubstr("the replay took another path"));
-  EXPECT_THAT(Logged(), ElementsAre(HasSubstr("RegisterStepException")));
+  EXPECT_THAT(Stopped(), HasSubstr("RegisterStepException"));
 }
 
 TEST_F(DurableStepsTest, TimeoutsUseUpTheAttemptsOfAStep) {
@@ -160,16 +159,6 @@ TEST_F(DurableStepsTest, ReplaysRepeatNoLogLine) {
   EXPECT_THAT(Logged(), ElementsAre("before 1", "in 1", "after 1", "before 2", "in 2", "after 2", "end"));
 }
 
-TEST_F(DurableStepsTest, BodyCanWaitForAnInnerStep) {
-  Start([&](TaskContext& context) {
-    RETURN_IF_ERROR(context.Step("outer", [&] { return context.WaitForSignal("inner", {.signal = "go"}).status(); }));
-    return context.WaitForSignal("go").status();
-  });
-  Wake(1);
-  Wake(2);
-  EXPECT_EQ(End(), "completed");
-}
-
 TEST_F(DurableStepsTest, BodyThatIgnoresItsTimeoutCountsAsStuck) {
   Start([&](TaskContext& context) {
     return context.Step("slow", {.max_attempts = 1, .timeout = absl::Milliseconds(1)},
@@ -177,16 +166,6 @@ TEST_F(DurableStepsTest, BodyThatIgnoresItsTimeoutCountsAsStuck) {
   });
   EXPECT_THAT(End(), HasSubstr("timed out"));
   EXPECT_EQ(worker_.health().stuck, 0);
-}
-
-TEST_F(DurableStepsTest, RenamedStepWarns) {
-  Start([&](TaskContext& context) {
-    RETURN_IF_ERROR(context.Step(runs_ == 1 ? "charge" : "pay", [] {}));
-    return context.WaitForSignal("go").status();
-  });
-  Wake();
-  EXPECT_EQ(End(), "completed");
-  EXPECT_THAT(Logged(), ElementsAre(HasSubstr("step pay started in place of the stored step charge")));
 }
 
 TEST_F(DurableStepsTest, SuspensionStartsNoCompensation) {

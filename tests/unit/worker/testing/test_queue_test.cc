@@ -104,6 +104,15 @@ TEST_F(TestQueueTest, WaitingForASignalIsIdle) {
   EXPECT_EQ(Get(ignored).state, TaskState::kDead);
 }
 
+TEST_F(TestQueueTest, StoppedWorkflowIsIdle) {
+  int naps = 0;
+  Handle("t", [&](TaskContext& context) { return context.Sleep(std::to_string(++naps), absl::Hours(1)); });
+  const TaskId id = Enqueue("t");
+  RunAll();
+  EXPECT_EQ(Get(id).stop.value().step, "1");
+  EXPECT_EQ(Skipped(), absl::Hours(1));
+}
+
 TEST_F(TestQueueTest, RunsGraphsChildrenAndStepRetries) {
   int bodies = 0;
   const auto flaky = [&] { return ++bodies % 2 == 1 ? absl::UnavailableError("down") : absl::OkStatus(); };
