@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 
-from penstock import ChildFailed, Context, NewTask, Signal, Step, Workflow
+from penstock import ChildFailed, Context, NewTask, Retry, Signal, Step, StepInterrupted, Workflow
 
 Json = dict[str, Any]
 ToTask = Callable[[Json], NewTask[Any]]
@@ -47,12 +45,14 @@ class Script:
     to_task: ToTask
     executions: Counter[str] = field(default_factory=Counter)
 
-    def run(self, steps: list[Json]) -> list[Any]:
+    def run(self, steps: list[Json]) -> Any:
+        if _has_parallel(steps):  # a blocking handler may return a coroutine
+            return self.arun(steps)
         values: list[Any] = []
         for step in steps:
             with _catching(step, values):
-                if "parallel" in step:
-                    values.append(self._on_threads(step["parallel"]))
+                if "patched" in step:
+                    values.append(self.run(step["then" if self.context.step.patched(step["patched"]) else "else"]))
                 elif step.keys() & _PLAIN:
                     values.append(self._plain(step))
                 else:
@@ -66,17 +66,15 @@ class Script:
             with _catching(step, values):
                 if "parallel" in step:
                     values.append(await asyncio.gather(*map(self.arun, step["parallel"])))
+                elif "patched" in step:
+                    is_patched = await self.context.astep.patched(step["patched"])
+                    values.append(await self.arun(step["then" if is_patched else "else"]))
                 elif step.keys() & _PLAIN:
                     values.append(await self._plain(step) if "emit" in step else self._plain(step))
                 else:
                     value = await self._start(step, lambda step: asyncio.to_thread(self._body, step))
                     values.append(_shown(step, [x async for x in value.with_errors()] if "map" in step else value))
         return values
-
-    def _on_threads(self, branches: list[list[Json]]) -> list[Any]:
-        started = threading.Barrier(len(branches))
-        with ThreadPoolExecutor(len(branches), initializer=started.wait) as pool:
-            return list(pool.map(self.run, branches))
 
     def _plain(self, step: Json) -> Any:
         if "raise" in step:
@@ -87,10 +85,11 @@ class Script:
 
     def _start(self, step: Json, body: Callable[[Json], Any]) -> Any:
         steps: Any = self.context.step
-        if "max_attempts" in step:
-            backoff = step.get("backoff")
-            steps = steps.options(max_attempts=step["max_attempts"], initial_backoff=backoff, max_backoff=backoff)
         if "run" in step:
+            options = {name: step[name] for name in ("max_attempts", "timeout", "cost") if name in step}
+            if "backoff" in step:
+                options |= {"initial_backoff": step["backoff"], "max_backoff": step["backoff"]}
+            steps = steps.options(**options)
             return steps.run(step["run"], body, step)
         if "sleep" in step:
             return steps.sleep(step["sleep"], step["seconds"])
@@ -113,12 +112,17 @@ class Script:
         self.emit({"event": "step", "step": step["run"]})
         time.sleep(step.get("seconds", 0))
         if "error" in step and self.executions[step["run"]] <= step.get("failures", float("inf")):
+            if "retry_after" in step:
+                raise Retry(step["error"], delay=step["retry_after"], cool=step.get("cool"))
             raise RuntimeError(step["error"])
         return step.get("json")
 
     def _items(self, step: Json) -> Iterator[Any]:
-        self.emit({"event": "items", "step": step["map"]})
         yield from step["items"] if "items" in step else (step.get("json", index) for index in range(step["count"]))
+
+
+def _has_parallel(steps: list[Json]) -> bool:
+    return any("parallel" in step or _has_parallel(step.get("then", []) + step.get("else", [])) for step in steps)
 
 
 def _shown(step: Json, value: Any) -> Any:
@@ -136,5 +140,7 @@ def _catching(step: Json, values: list[Any]) -> Iterator[None]:
             values.append("caught")
         elif step.get("catch") == "child_failed" and isinstance(error, ChildFailed):
             values.append(str(error))
+        elif step.get("catch") == "interrupted" and isinstance(error, StepInterrupted):
+            values.append("interrupted")
         else:
             raise

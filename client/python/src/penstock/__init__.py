@@ -95,7 +95,7 @@ from penstock._warnings import ignore_warning
 from penstock._worker import Worker
 from penstock._worker_core import CancelReason
 from penstock._workflows.builder import Workflow
-from penstock._workflows.exceptions import ChildFailed, StepFailed, Suspended
+from penstock._workflows.exceptions import ChildFailed, StepFailed, StepInterrupted, Suspended
 from penstock._workflows.graph import Step, StepOptions
 from penstock._workflows.models import Signal, StepInfo, UnreadSignal, ValueView, WorkflowInfo
 from penstock._workflows.results import AsyncMapResults, MapResults
@@ -192,6 +192,7 @@ __all__ = [
     "Step",
     "StepFailed",
     "StepInfo",
+    "StepInterrupted",
     "StepOptions",
     "Steps",
     "Stream",

@@ -18,6 +18,7 @@ from penstock._current import running
 from penstock._event_loop import EventLoop
 from penstock._outcome import Outcome, UnstorableResult
 from penstock._verdict import of_error, of_result, settle
+from penstock._workflows import loop_hooks
 from penstock._workflows.blocking import wait_unless_cancelled
 
 
@@ -52,7 +53,11 @@ def run_inline(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
 async def run_inline_async(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
     """Like `run_inline`, on the running loop. It works on a copy of the caller's context variables, which asgiref needs
     to find the caller's thread."""
-    outcomes = await asyncio.create_task(_run_async(handler, contexts))
+    uninstall = loop_hooks.install(asyncio.get_running_loop())
+    try:
+        outcomes = await asyncio.create_task(_run_async(handler, contexts))
+    finally:
+        uninstall()
     for hook, context, failure in _due_hooks(handler, contexts, outcomes):
         if _django_connections.is_set_up() and not inspect.iscoroutinefunction(hook):
             from asgiref.sync import sync_to_async
@@ -68,6 +73,7 @@ def _due_hooks(
 ) -> Iterator[tuple[_hooks.Hook, Context, _hooks.Failure]]:
     for context, outcome in zip(contexts, outcomes, strict=True):
         if outcome.kind in ("retry", "reject"):
+            outcome.stop = None  # without a broker, nothing keeps a stopped workflow
             failure = _hooks.failure_of(context, outcome)
             for hook in handler.hooks.for_failure(failure):
                 yield hook, context, failure
@@ -113,15 +119,17 @@ def _call(handler: BoundHandler, context: Context, loop: EventLoop) -> Outcome:
     positional, named = handler.arguments(context)
     value = handler.function(*positional, **named)
     while value is not None and hasattr(type(value), "__await__"):  # a coroutine function behind a plain decorator
-        value = loop.wait(_as_root(context, value), [context])
+        value = loop.wait(_as_root(handler, context, value), [context])
     return of_result(handler, context, value)
 
 
-async def _as_root(context: Context, handler: Awaitable[Any]) -> Any:
+async def _as_root(handler: BoundHandler, context: Context, call: Awaitable[Any]) -> Any:
     thread, context._root = context._root, asyncio.current_task()
+    context._is_argument = handler.signature.wants_context
     try:
-        return await handler
+        return await call
     finally:
+        await _close_steps(context)
         context._root = thread
 
 
@@ -134,7 +142,7 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
         return await _batch.run_async(handler, contexts)
     context = contexts[0]
     running.set(context)
-    context._root = asyncio.current_task()
+    context._root, context._is_argument = asyncio.current_task(), handler.signature.wants_context
     outcome = raised = None
     try:
         if not handler.middleware and not _tracing.applies_to(context):
@@ -145,19 +153,28 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
                     stack.enter_context(_tracing.of_run(context))
                 for middleware in handler.middleware:
                     await enter(stack, middleware(context))
+                context._branches = None  # the tasks and timers of middleware are not the handler's
                 outcome = await _call_async(handler, context)
                 if outcome.kind != "done" and not _is_decided(context):
                     raise UnstorableResult(outcome)
     except BaseException as error:
         outcome, raised = of_error(error), error
     interrupted = context._interrupted
-    if context._scheduler is not None and not (stored := context._scheduler.close()).done():
-        with contextlib.suppress(asyncio.CancelledError):  # the handler has ended, and `settle` sees the cancellation
-            await asyncio.shield(asyncio.wrap_future(stored))
+    if context._scheduler is not None or context._branches is not None:
+        await _close_steps(context)
     context._ended = True
     if context._output is not None:
         await context._output.drain_async()
     return [settle(context, outcome or Outcome("done"), interrupted, raised)]
+
+
+async def _close_steps(context: Context) -> None:
+    with contextlib.suppress(asyncio.CancelledError):  # the handler has ended, and `settle` sees the cancellation
+        if context._scheduler is None and context._branches is not None and len(context._branches.live) > 1:
+            await asyncio.sleep(0)  # a task that the handler has not awaited may be about to call the first step
+    with contextlib.suppress(asyncio.CancelledError):
+        if context._scheduler is not None and not (stored := context._scheduler.close()).done():
+            await asyncio.shield(asyncio.wrap_future(stored))
 
 
 async def _call_async(handler: BoundHandler, context: Context) -> Outcome:

@@ -34,6 +34,8 @@ def log_failure(run: Run, outcome: Outcome) -> None:
         cause += f"\n{outcome.detail.rstrip()}"
     verb = "rejected" if outcome.kind == "reject" and not outcome.surprise else "failed"
     following = "retry" if outcome.kind == "retry" and not run.is_last else "dead"
+    if outcome.stop:
+        verb, following = "stopped", "replay" if outcome.stop == "mismatch" else "operator"
     _write(run, logging.ERROR if outcome.surprise else logging.WARNING, verb, following, cause)
 
 

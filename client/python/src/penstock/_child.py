@@ -34,6 +34,8 @@ from penstock._workflows.transport import ReplyReader
 
 # The child sends it to its own main thread, to interrupt a handler that blocks.
 _INTERRUPT = getattr(signal, "SIGUSR1", signal.SIGINT)
+# The worker sends it instead of the reason for a cancellation.
+DRAIN = "drain"
 
 # "skipped": the attempt was cancelled before its handler began. "broken": the child's setup failed, or the function
 # of a step is still running after its timeout.
@@ -95,6 +97,7 @@ class _Child:
         self._hooks: Hooks | None = None
         self._handlers: dict[str, BoundHandler] = {}
         self.limits = Limits()
+        self.draining = False
         self._loop = EventLoop()
         self._send_lock = threading.Lock()
         self._running: Context | None = None
@@ -148,7 +151,15 @@ class _Child:
     def await_cancel(self, cancels: Connection) -> None:
         with contextlib.suppress(EOFError):
             while True:
-                self._cancel(cancels.recv())
+                if (reason := cancels.recv()) == DRAIN:
+                    self._drain()
+                else:
+                    self._cancel(reason)
+
+    def _drain(self) -> None:
+        self.draining = True
+        if (context := self._running) is not None and context._scheduler is not None:
+            context._scheduler.wake()
 
     def _cancel(self, reason: CancelReason) -> None:
         self._reason = reason
@@ -206,6 +217,9 @@ class _Child:
 
     def attempts_reset(self, run: Any) -> None:
         self.send("attempts_reset")
+
+    def restart_timeout(self, run: Any, seconds: float) -> None:
+        self.send("restart_timeout", seconds)
 
 
 def worker_process() -> multiprocessing.process.BaseProcess:

@@ -27,6 +27,7 @@ from penstock._worker_core import CancelReason
 from penstock.errors import FailedPrecondition
 
 if TYPE_CHECKING:
+    from penstock._workflows.branches import Branches
     from penstock._workflows.scheduler import Scheduler
     from penstock._workflows.steps import AsyncSteps, Steps
 
@@ -60,6 +61,11 @@ class Reporter(Protocol):
     def attempts_reset(self, run: Any) -> None:
         """The run has stored a new step, so the broker counts it as the first attempt."""
 
+    def restart_timeout(self, run: Any, seconds: float) -> None: ...
+
+    @property
+    def draining(self) -> bool: ...
+
     @property
     def limits(self) -> Limits: ...
 
@@ -71,12 +77,15 @@ class Context:
         "_attempts_reset",
         "_began",
         "_blocked_loop",
+        "_branches",
         "_callbacks",
         "_checkpoint_type",
+        "_deadline",
         "_delivery",
         "_detached",
         "_ended",
         "_interrupted",
+        "_is_argument",
         "_output",
         "_reason",
         "_repeatable",
@@ -93,6 +102,8 @@ class Context:
     )
 
     _blocked_loop: asyncio.AbstractEventLoop | None  # set only by test helpers that call a handler from a coroutine
+    _deadline: float  # set only when a step has restarted the run timeout
+    _is_argument: bool  # set only in an async handler: whether it takes this context, and so may well use steps
     _variables: contextvars.Context  # set only in a batch
     _checkpoint_type: Any  # set only by read_checkpoint
     _repeatable: Iterator[Any] | None  # stored follow-up tasks, which the run may repeat until it reads its checkpoint
@@ -117,6 +128,7 @@ class Context:
         self._attempts_reset = False
         self._detached: set[Future[Any]] | None = None
         self._scheduler: Scheduler | None = None
+        self._branches: Branches | None = None
         self._output: Writer | None = None
         self._ended = False
         self._root: Any = None  # the thread or asyncio task that runs the handler
@@ -178,10 +190,17 @@ class Context:
 
     @property
     def time_left(self) -> float:
-        """Seconds until the attempt fails by its run timeout."""
+        """Seconds until the attempt fails by its run timeout, which each stored step restarts."""
+        if hasattr(self, "_deadline"):
+            return self._deadline - monotonic()
         timeout = self._delivery.run_timeout
         limit: float = timeout.seconds + timeout.nanos / 1e9
         return self._began + limit - monotonic() if limit > 0 else float("inf")
+
+    def _restart_timeout(self, seconds: float) -> None:
+        if seconds > 0:
+            self._deadline = monotonic() + seconds
+            self._reporter.restart_timeout(self._run, seconds)
 
     @property
     def variables(self) -> contextvars.Context:

@@ -16,6 +16,7 @@ from penstock import _django_connections
 from penstock._clock import monotonic
 from penstock._context import Context
 from penstock._current import running
+from penstock._workflows import loop_hooks
 from penstock._workflows.call import enclosing_step
 
 _log = logging.getLogger("penstock.worker")
@@ -38,14 +39,14 @@ class EventLoop:
     """The application's loop, or one on a thread that starts at the first use. Any thread may call it."""
 
     def __init__(self, borrowed: asyncio.AbstractEventLoop | None = None) -> None:
-        self._loop = self._borrowed = borrowed
+        self._loop = borrowed
         self._lock = threading.Lock()
         self._closing = threading.Event()
         self._thread: threading.Thread | None = None
         self._tasks: set[asyncio.Task[Any]] = set()  # the loop holds only weak references
+        self._hooks = contextlib.ExitStack()
         if borrowed is not None:
-            self._factory: Any = borrowed.get_task_factory()
-            borrowed.set_task_factory(self._create_task)
+            self._hooks.callback(loop_hooks.install(borrowed, guard_exit=True))
 
     def call_soon(self, function: Callable[..., object], *arguments: Any) -> None:
         with self._lock:
@@ -53,6 +54,7 @@ class EventLoop:
                 self._loop = asyncio.new_event_loop()
                 if isinstance(self._loop, asyncio.BaseEventLoop):
                     vars(self._loop)["time"] = monotonic  # timers also fire while a test freezes the clock
+                self._hooks.callback(loop_hooks.install(self._loop))
                 self._loop.set_default_executor(_ThreadPool(_THREADS_MAX, thread_name_prefix="asyncio"))
                 self._thread = threading.Thread(
                     target=_run, args=(self._loop, self._closing), name="penstock-loop", daemon=True
@@ -65,24 +67,13 @@ class EventLoop:
             self.call_soon(cancel, *arguments)
 
     def close(self) -> None:
-        if self._borrowed is not None and self._borrowed.get_task_factory() == self._create_task:
-            self._borrowed.set_task_factory(self._factory)
+        self._hooks.close()
         if self._thread is not None and self._loop is not None:
             self._closing.set()
             self._loop.call_soon_threadsafe(self._loop.stop)
             self._thread.join(_STOP_WAIT)
             if not self._thread.is_alive():
                 self._loop.close()
-
-    def _create_task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
-        """Keeps `sys.exit` in a handler's subtask from ending the application's loop."""
-        guarded = coroutine if running.get() is None else _without_exit(coroutine)
-        task: asyncio.Task[Any] = (
-            self._factory(loop, guarded, **options) if self._factory else asyncio.Task(guarded, loop=loop, **options)
-        )
-        if guarded is not coroutine:
-            task.add_done_callback(lambda _: coroutine.close())  # it may be cancelled before its first step
-        return task
 
     def wait(self, awaitable: Awaitable[Any], contexts: list[Context] | None = None) -> Any:
         """Blocks the calling thread for the result. The awaitable is cancelled once all of `contexts` are."""
@@ -103,7 +94,7 @@ class EventLoop:
                 if all(context.cancelled for context in contexts):
                     self.cancel_soon(task.cancel)
 
-            task = asyncio.create_task(_without_exit(_django_connections.around_async(awaitable)))
+            task = asyncio.create_task(loop_hooks.without_exit(_django_connections.around_async(awaitable)))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
             task.add_done_callback(lambda _: finished.set_result(task.result))
@@ -144,13 +135,6 @@ class EventLoop:
         else:
             left.set_result(None)
         finished.result()()
-
-
-async def _without_exit(awaitable: Awaitable[Any]) -> Any:
-    try:
-        return await awaitable
-    except SystemExit as error:
-        raise RuntimeError(f"a coroutine raised {error!r}") from error
 
 
 def _run(loop: asyncio.AbstractEventLoop, closing: threading.Event) -> None:

@@ -262,10 +262,11 @@ class Executor:
             if handler.where == "process" and self._processes is not None:
                 outcome = self._processes.run(handler, contexts[0])
                 # A child that reports an outcome knows whether its handler ended before a shutdown's request.
-                return [settle(contexts[0], outcome, contexts[0]._interrupted and outcome.error_type == "process")]
+                interrupted = contexts[0]._interrupted and outcome.error_type == "process"
+                return [settle(contexts[0], outcome, interrupted, ran_here=False)]
             return run_on_thread(handler, contexts, self._loop)
         except BaseException as error:
-            return [settle(context, of_error(error), context._interrupted) for context in contexts]
+            return [settle(context, of_error(error), context._interrupted, ran_here=False) for context in contexts]
 
     def _ended(self, runs: list[Run], outcomes: list[Outcome]) -> Ended:
         ended = [(runs[0], outcomes[0])] if len(runs) == 1 else list(zip(runs, outcomes, strict=True))
@@ -353,6 +354,16 @@ class Executor:
         self._start_async()
 
     # Without the lock.
+
+    def announce_drain(self) -> None:
+        """Tells durable handlers, which then stop waiting for a held poll."""
+        with self._lock:
+            contexts = [run.context for run in self._core.tasks.values()]
+        for context in contexts:
+            if context is not None and context._scheduler is not None:
+                context._scheduler.wake()
+        if self._processes is not None:
+            self._processes.drain()
 
     def cancel(self, run: Run, reason: CancelReason) -> None:
         context: Context | None = run.context

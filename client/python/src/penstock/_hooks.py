@@ -40,7 +40,7 @@ class Failure:
 
 def failure_of(context: Context, outcome: Outcome) -> Failure:
     dead = outcome.kind == "reject" or (1 if context._attempts_reset else context.attempt) >= context.max_attempts
-    return Failure(outcome.error_type, outcome.message, outcome.detail, outcome.error, dead)
+    return Failure(outcome.error_type, outcome.message, outcome.detail, outcome.error, dead and not outcome.stop)
 
 
 @dataclass

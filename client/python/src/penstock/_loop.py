@@ -42,6 +42,13 @@ class _Bridge:
                 future.set_result(answer)
 
 
+def running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
+
+
 def waiter() -> tuple[asyncio.Future[Any], Callable[[Any], None]]:
     """A future of the running loop, and what answers it from any thread."""
     loop = asyncio.get_running_loop()

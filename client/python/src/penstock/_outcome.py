@@ -12,6 +12,7 @@ from penstock.errors import InvalidArgument, ResourceExhausted
 CoolScope = Literal["queue", "type", "group", "key"]
 
 Kind = Literal["done", "retry", "reject", "snooze", "release", "cancelled"]
+StopReason = Literal["mismatch", "invalid_step"]
 
 # The longest that a task may be put off, and that a handler can keep others waiting.
 SNOOZE_MAX = 365 * 86_400.0
@@ -69,7 +70,9 @@ class Outcome:
         "kind",
         "message",
         "result",
+        "step",
         "steps",
+        "stop",
         "surprise",
         "tasks",
     )
@@ -89,6 +92,8 @@ class Outcome:
         surprise: bool = False,
         steps: list[str] | None = None,
         interrupted: bool = False,
+        stop: StopReason | None = None,
+        step: str = "",
     ) -> None:
         self.kind = kind
         self.interrupted = interrupted  # a release that a shutdown forced on a started handler
@@ -103,6 +108,8 @@ class Outcome:
         self.cool = cool
         self.surprise = surprise  # a failure that the handler did not decide on
         self.steps = steps  # turns a snooze into a suspension until one of them ends
+        self.stop = stop  # turns a rejection into a stop of the workflow at `step`
+        self.step = step
         self.child_failed = False
         self.error: BaseException | None = None
 

@@ -104,6 +104,7 @@ class Processes:
         self._idle: list[_Process] = []
         self._all: set[_Process] = set()
         self._stopped = False
+        self._draining = False
         self._pid = os.getpid()
         self._measure = recycling.max_memory is not None
         self._preloader = self._preload(force=preload == "force") if preload else None
@@ -128,6 +129,8 @@ class Processes:
                 return Outcome("cancelled")
             child = self._take_idle() or self._spawn()
         try:
+            if self._draining:
+                child.drain()
             outcome, state, memory = child.run(self._references[handler.type], handler, context, self._limits)
         except BaseException:
             self._retire(child, 0)
@@ -149,6 +152,12 @@ class Processes:
             context._reporter.flush_output(context._run, lambda _: flushed.set())
             flushed.wait()
         return outcome
+
+    def drain(self) -> None:
+        with self._lock:
+            self._draining, children = True, list(self._all)
+        for child in children:
+            child.drain()
 
     def _take_idle(self) -> _Process | None:
         while True:
@@ -295,6 +304,10 @@ class _Process:
                 with contextlib.suppress(BrokenPipeError):  # it has died, which `run` reports
                     self._cancels.send(context.cancel_reason)
 
+    def drain(self) -> None:
+        with self._lock, contextlib.suppress(OSError):  # it has died or been retired
+            self._cancels.send(_child.DRAIN)
+
     def is_alive(self) -> bool:
         return self._process.is_alive()
 
@@ -328,8 +341,9 @@ class _Process:
             self._process.join(_POLL)
 
     def close_pipes(self) -> None:
-        for pipe in (self._requests, self._reports, self._cancels):
-            pipe.close()
+        with self._lock:
+            for pipe in (self._requests, self._reports, self._cancels):
+                pipe.close()
         self._replies.close()
         if isinstance(self._process, ForkedProcess):
             self._process.close()

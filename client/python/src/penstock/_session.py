@@ -522,6 +522,15 @@ class Session:
         if (context := run.context) is not None:  # a child process has set this only on its own context
             context._attempts_reset = True
 
+    def restart_timeout(self, run: Run, seconds: float) -> None:
+        with self.lock:
+            self.core.restart_timeout(run, (now := monotonic()) + seconds)
+            self._plan(now)
+
+    @property
+    def draining(self) -> bool:
+        return self.core.draining
+
     @property
     def limits(self) -> Limits:
         return self.core.limits
@@ -531,6 +540,7 @@ class Session:
     def _drain(self) -> None:
         self.core.drain()
         self.executor.queue.clear()
+        _timer.call_at(monotonic(), self.executor.announce_drain)  # which needs the lock
         self.told(monotonic())
 
     def drain(self) -> None:

@@ -25,6 +25,7 @@ from penstock._outcome import (
     clean_middle,
     too_large,
 )
+from penstock._workflows import stops
 from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
 
 _REJECTIONS = (Reject, OutputRejected, TooManyFollowUps, UndecodableValue)
@@ -69,13 +70,18 @@ def of_error(raised: BaseException) -> Outcome:
         return Outcome("release")
     if isinstance(error, Cancelled):
         return Outcome("cancelled")
+    if isinstance(error, UndecodableValue):
+        remedy = f"fix the type, or discard the signal with `penstock workflow retry ID --from {error.step}`"
+        stop = stops.mismatch(error.step, f"its signal cannot be decoded: {error}", remedy)
+        stop.error = raised
+        return stop
     outcome = Outcome(
         "reject" if isinstance(error, _REJECTIONS) else "retry",
         error_type=type(error).__qualname__,
         message=_message(error),
     )
     outcome.error, outcome.base_types = raised, base_types_of(error)
-    if isinstance(error, _WrongPayload | _NewerPayload | UndecodableValue):
+    if isinstance(error, _WrongPayload | _NewerPayload):
         outcome.error_type, outcome.surprise = "payload", True
     elif isinstance(error, ChildFailed):
         outcome.error_type, outcome.child_failed = "child failed", True
@@ -95,13 +101,18 @@ def of_error(raised: BaseException) -> Outcome:
     return outcome
 
 
-def settle(context: Context, outcome: Outcome, interrupted: bool, raised: BaseException | None = None) -> Outcome:
+def settle(
+    context: Context, outcome: Outcome, interrupted: bool, raised: BaseException | None = None, *, ran_here: bool = True
+) -> Outcome:
     """Adds the follow-up tasks. A handler that was asked to stop counts as cancelled unless it finished its work.
 
     `interrupted`: a shutdown asked the handler to stop before it ended, so its work may be unfinished.
+    `ran_here`: the outcome is that of a handler or middleware in this process.
     """
     if context._scheduler is not None:
         outcome = context._scheduler.journal.decide(outcome, raised)
+    elif context._delivery.first_step and ran_here and not context.cancelled:
+        outcome = stops.ended_early(context._delivery.first_step, outcome)
     if context._output is not None:
         outcome = context._output.decide(outcome)
     if interrupted:

@@ -7,9 +7,12 @@ from typing import Any
 from penstock._convert import enum_number
 from penstock._options import varint
 from penstock._outcome import COOL_MAX, SNOOZE_MAX, Limits, Outcome, clean, clean_middle
+from penstock._proto import task_pb2
 from penstock._proto import worker_service_pb2 as pb
 
 _ERROR_TYPE_MAX = 256
+_STEP_MAX = 256
+_STOP_REASONS = {"mismatch": task_pb2.STOP_REASON_MISMATCH, "invalid_step": task_pb2.STOP_REASON_INVALID_STEP}
 _COOL: Any = pb.TaskOutcome.DESCRIPTOR.file.enum_types_by_name["CoolScope"]
 
 
@@ -54,19 +57,21 @@ def _fill(report: pb.TaskOutcome, outcome: Outcome, limits: Limits) -> None:
         error.detail = clean_middle(outcome.detail, room - len(error.message.encode()))
         report.failed.reject = outcome.kind == "reject"
         report.failed.child_failed = outcome.child_failed
+        if outcome.stop:
+            report.failed.stop, report.failed.step = _STOP_REASONS[outcome.stop], clean(outcome.step, _STEP_MAX)
         if outcome.delay is not None:
-            _set_delay(report.failed.retry_after, report.failed, outcome)
+            set_delay(report.failed.retry_after, report.failed, outcome)
     elif outcome.steps:
         report.snoozed.steps.extend(outcome.steps)
     elif outcome.kind == "snooze":
-        _set_delay(report.snoozed.delay, report.snoozed, outcome)
+        set_delay(report.snoozed.delay, report.snoozed, outcome)
     elif outcome.kind == "release":
         report.released.interrupted = outcome.interrupted
     else:
         report.cancelled.SetInParent()
 
 
-def _set_delay(delay: Any, where: Any, outcome: Outcome) -> None:
+def set_delay(delay: Any, where: Any, outcome: Outcome) -> None:
     seconds = min(max(outcome.delay or 0.0, 0.0), COOL_MAX if outcome.cool else SNOOZE_MAX)
     delay.seconds, delay.nanos = int(seconds), int(seconds % 1 * 1e9)
     delay.SetInParent()

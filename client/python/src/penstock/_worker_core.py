@@ -362,6 +362,11 @@ class WorkerCore:
         if run.type in self._type_held:
             self._type_held[run.type] -= 1
 
+    def restart_timeout(self, run: Run, deadline: float) -> None:
+        if run.ours and not run.timed_out:
+            run.deadline = deadline
+            self._next_timeout = min(self._next_timeout, deadline)
+
     def on_progress(self, run: Run, percent: float, text: str) -> None:
         if not run.ours:
             return

@@ -9,7 +9,6 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any
 
 from penstock._current import running
-from penstock._workflows.branches import Branch, thread_branch
 from penstock._workflows.call import Body, Call
 from penstock.errors import FailedPrecondition
 
@@ -18,9 +17,8 @@ if TYPE_CHECKING:
 
 
 class Attribution:
-    def __init__(self, context: Context, branches: dict[Branch, None]) -> None:
+    def __init__(self, context: Context) -> None:
         self._context = context
-        self._branches = branches
         # A body that blocks the handler's own branch comes with the threads that are older.
         self._bodies: dict[Body, list[threading.Thread] | None] = {}
         self.stuck_bodies: set[Future[Any]] = set()
@@ -39,9 +37,7 @@ class Attribution:
         context, task = self._context, running.get()
         if not (self._bodies or self.stuck_bodies) or threading.current_thread() is context._root:
             return False
-        if task is context or (isinstance(task, list) and context in task):
-            return False
-        return not self._branches or thread_branch(context._root) not in self._branches
+        return not (task is context or (isinstance(task, list) and context in task))
 
     def infer_body(self) -> Body | None:
         """Returns the body that an item belongs to, or raises if that is unknown."""

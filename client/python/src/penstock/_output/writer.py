@@ -92,6 +92,8 @@ class Writer:
                 self._has_unkept = True
             elif body.ended:
                 raise FailedPrecondition(f"cannot emit, because step {body.name!r} has ended or timed out")
+            elif body.is_repeat:
+                return True
             else:
                 write.step = body.name
                 self._steps.add(body.name)

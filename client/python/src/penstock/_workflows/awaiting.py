@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
-from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Iterator
+from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
 from penstock._clock import monotonic
-from penstock._loop import waiter
+from penstock._loop import running_loop, waiter
 from penstock._proto import workflow_service_pb2 as pb
-from penstock._workflows.branches import Branch
-from penstock._workflows.call import Call
+from penstock._workflows.call import Branch, Call, enclosing_step
 from penstock._workflows.exceptions import Suspended
 from penstock._workflows.fan_out import PAGE_TASKS
 from penstock._workflows.runtime import Runtime, timed_out
@@ -27,6 +25,35 @@ _CLEANUP_TIME = 0.5
 class Awaiting(Runtime):
     def _branch(self) -> Branch:
         return asyncio.current_task()
+
+    def _is_replayable(self, branch: Branch) -> bool:
+        root = self._journal.context._root
+        return isinstance(root, asyncio.Task) and root.get_loop() is branch.get_loop()
+
+    async def perform(self, step: Callable[..., Awaitable[T]], *args: Any) -> T:
+        if enclosing_step.get() is not None:
+            return await step(*args)
+        scheduler, task = self._scheduler, self._branch()
+        scheduler.in_step.add(task)
+        try:
+            return await step(*args)
+        except Suspended:
+            task.add_done_callback(_retrieve_exception)
+            await self._wait(scheduler.stored)  # a TaskGroup would cancel the functions that are still running
+            raise
+        finally:
+            scheduler.in_step.discard(task)
+
+    def expect_await(self, name: str, step: Callable[[], Awaitable[T]]) -> Coroutine[Any, Any, T]:
+        """Like `perform`, for a step with children, which the handler must not forget."""
+
+        async def start() -> T:
+            del self._scheduler.unstarted[coroutine]
+            return await self.perform(step)
+
+        coroutine = start()
+        self._scheduler.unstarted[coroutine] = name
+        return coroutine
 
     async def _wait(self, future: Future[T], grace: float = 0) -> T:
         context = self._journal.context
@@ -106,22 +133,12 @@ class Awaiting(Runtime):
                 await asyncio.sleep(0)
         return True
 
-    @contextlib.contextmanager
-    def _calling(self, name: str, kind: pb.StepKind) -> Iterator[Call]:
-        task = self._branch()
-        try:
-            with super()._calling(name, kind) as call:
-                yield call
-        except Suspended:
-            task.add_done_callback(_retrieve_exception)
-            raise
-
 
 def _on_loop(future: Future[Any]) -> asyncio.Future[None]:
     finished, resolve = waiter()
 
     def on_done(_: object) -> None:
-        if asyncio._get_running_loop() is not finished.get_loop():
+        if running_loop() is not finished.get_loop():
             resolve(None)
         elif not finished.done():
             finished.set_result(None)

@@ -12,7 +12,7 @@ from typing import Any, TypeVar, cast
 from penstock import _django_connections
 from penstock._context import Context
 from penstock._outcome import Cancelled
-from penstock._workflows.branches import Branch, thread_branch
+from penstock._workflows.call import Branch
 from penstock._workflows.runtime import Runtime, timed_out
 
 T = TypeVar("T")
@@ -36,7 +36,10 @@ def wait_unless_cancelled(context: Context, future: Future[Any]) -> None:
 
 class Blocking(Runtime):
     def _branch(self) -> Branch:
-        return thread_branch(self._journal.context._root)
+        return threading.current_thread()
+
+    def _is_replayable(self, branch: Branch) -> bool:
+        return branch is self._journal.context._root
 
     async def _wait(self, future: Future[T], grace: float = 0) -> T:
         with contextlib.suppress(Cancelled):  # a child process raises it from a signal handler
@@ -47,12 +50,12 @@ class Blocking(Runtime):
         return future.result()
 
     async def _yield(self) -> None:
-        """Other threads run anyway."""
+        """A blocking handler has no other branch."""
 
     async def _await(self, name: str, value: Awaitable[T]) -> T:
         if isinstance(value, Coroutine):
             value.close()
-        self._journal.reject(name, "the function returned an awaitable; make the handler async and await the step")
+        self._journal.refuse(name, "the function returned an awaitable; make the handler async and await the step")
 
     async def _within(self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T:
         """A thread cannot be stopped safely, so the function gets its own, which is left behind at the timeout."""

@@ -8,7 +8,7 @@ from penstock.errors import PayloadError
 
 
 class Suspended(BaseException):
-    """Unwinds a handler that has to wait for a step. It is not a failure, and catching it does not resume the task."""
+    """Unwinds a handler that has to wait, or whose workflow is stopped. Catching it does not resume the task."""
 
 
 class StepFailed(Exception):
@@ -16,7 +16,13 @@ class StepFailed(Exception):
 
 
 class UndecodableValue(PayloadError):
-    """A stored result or signal does not match its type. If uncaught, it rejects the task."""
+    """A signal does not match its type. If uncaught, it stops the workflow."""
+
+    step = ""
+
+
+class StepInterrupted(Exception):
+    """A step with `max_attempts=1` had started when its run ended, so it may or may not have had its effect."""
 
 
 class ChildFailed(Reject):

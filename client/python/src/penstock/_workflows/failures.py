@@ -11,9 +11,10 @@ from penstock._proto import task_pb2
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.error_capture import capture, class_name, message_of
 from penstock._workflows.error_restore import Restorer
-from penstock._workflows.exceptions import StepFailed
+from penstock._workflows.exceptions import StepFailed, StepInterrupted
 
 _CANCELLED = "cancelled by the handler"
+_INTERRUPTED = "interrupted"
 _MESSAGE_MAX = 4 << 10
 _TYPE_MAX = 128
 _STATE_MAX = 256 << 10
@@ -46,6 +47,8 @@ def cancelled_after(step: pb.Step) -> float | None:
 
 def restore(step: pb.Step) -> tuple[BaseException, str]:
     """Returns the error and, if it is only an approximation, the reason and the remedy."""
+    if step.error.type == _INTERRUPTED and not step.result.data:
+        return StepInterrupted(f"step {step.name} was interrupted, and may or may not have had its effect"), ""
     if cancelled_after(step) is not None:
         problem = "an earlier run cancelled the step and this one did not; use step.options(timeout=...) instead"
         return StepFailed(f"step {step.name}: {problem}"), problem

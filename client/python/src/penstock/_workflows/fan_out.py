@@ -1,4 +1,4 @@
-"""Sends the children of `step.map` in pages, and resumes after those that an earlier run has sent."""
+"""Sends the children of `step.map` in pages, and compares them with those that an earlier run has sent."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from penstock._convert import assign
 from penstock._new_task import NewTask
 from penstock._outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
+from penstock._workflows import stops
+from penstock._workflows.history import has_ended
 from penstock._workflows.journal import Journal
 
 PAGE_TASKS = 1_000
@@ -19,11 +21,17 @@ _PAGE_BYTES = 2 << 20
 _PAGE_OVERHEAD = 16 << 10
 
 
+def is_stored(step: pb.Step) -> bool:
+    """Whether the broker takes no further items."""
+    return has_ended(step) or (step.sealed and step.state == pb.STEP_STATE_RUNNING)
+
+
 class FanOut:
     def __init__(
         self,
         journal: Journal,
         apply: Callable[[pb.ApplyStepRequest], Awaitable[pb.Step]],
+        on_match: Callable[[], None],
         step: pb.Step,
         max_failures: int,
     ) -> None:
@@ -31,6 +39,8 @@ class FanOut:
         """As the broker last returned it."""
         self._journal = journal
         self._apply = apply
+        self._on_match = on_match
+        self._is_stored = is_stored(step)
         self._max_failures = max_failures
         self._bytes_max = min(_PAGE_BYTES, journal.context._reporter.limits.message) - _PAGE_OVERHEAD
         self._count = 0
@@ -43,9 +53,15 @@ class FanOut:
         self._journal.check()
         # Computed before enqueue middleware, which may encrypt a payload differently each time.
         self._fingerprint = zlib.crc32(_payload.encode(task.payload)[0], self._fingerprint)
-        if self._count == self.step.children - 1 and self._fingerprint != self.step.fingerprint:
-            self._reject_change()
-        if self._page or self._count >= self.step.next_offset:
+        if self._count == self.step.children - 1:
+            if self._fingerprint != self.step.fingerprint:
+                self._stop()
+            if not self.step.sealed:
+                self._on_match()
+        if self._is_stored:
+            if self._count == self.step.children:
+                return self._stop() if self.step.sealed else False
+        elif self._page or self._count >= self.step.next_offset:
             spec = write_follow_up(task)
             full = len(self._page) == PAGE_TASKS or self._bytes + len(spec) > self._bytes_max
             if self._page and full and not await self._send(last=False):
@@ -57,8 +73,9 @@ class FanOut:
 
     async def seal(self) -> None:
         if self._count < self.step.children:
-            self._reject_change()
-        await self._send(last=True)
+            self._stop()
+        if not self._is_stored:
+            await self._send(last=True)
 
     async def _send(self, *, last: bool) -> bool:
         request = pb.ApplyStepRequest(name=self.step.name)
@@ -71,9 +88,7 @@ class FanOut:
         self.step = await self._apply(request)
         return self.step.state == pb.STEP_STATE_RUNNING and self.step.next_offset >= self._count
 
-    def _reject_change(self) -> NoReturn:
-        self._journal.reject(
-            self.step.name,
-            f"the items have changed since an earlier run enqueued the first {self.step.children:,}; every run must "
-            "produce the same items in the same order, so sort them or store them with step.run",
-        )
+    def _stop(self) -> NoReturn:
+        problem = f"its items differ from the {self.step.children:,} that an earlier run has enqueued"
+        remedy = "every run must produce the same items in the same order, so load them with step.run"
+        self._journal.stop(stops.mismatch(self.step.name, problem, remedy))

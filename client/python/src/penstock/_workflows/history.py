@@ -13,9 +13,8 @@ def has_ended(step: pb.Step) -> bool:
     return step.state not in (pb.STEP_STATE_PENDING, pb.STEP_STATE_RUNNING)
 
 
-def origin_time(step: pb.Step) -> float:
-    """When the handler received the outcome before this step, in seconds on the broker's clock."""
-    return (step.start_time.ToNanoseconds() - step.origin.delay.ToNanoseconds()) / 1e9
+def _is_pending(step: pb.Step) -> bool:
+    return step.state == pb.STEP_STATE_PENDING
 
 
 def with_result(step: pb.Step, result: pb.StepValue | None) -> pb.Step:
@@ -29,19 +28,21 @@ class History:
     def __init__(self) -> None:
         self.steps: dict[str, pb.Step] = {}
         self.called: set[str] = set()
-        self.unordered: list[str] = []
-        """Steps that an older library or broker has stored without their origin."""
         self.received = 0
         """The highest sequence that the handler has received."""
         self.seen = 0
         """Like `received`, but includes skipped outcomes."""
         self.suspended: int | None = None
-        self.loaded = 0
-        """The highest sequence at the start of the run."""
-        self.acted_on: dict[int, float] = {}
-        """The sequences to which an earlier run has responded with a step, and when it received them."""
+        self.patches: set[str] = set()
+        self.steps_left = 0
+        self.can_hold = False
+        self.is_loaded = False
+        self._loaded_sequence = 0
         self._queue: list[tuple[int, str]] = []
-        self._expected: list[pb.Step] = []  # the earliest origin is last
+        self._confirmed: set[str] = set()
+        self._uncalled: dict[str, pb.Step] = {}  # the required steps, in the order of their creation
+        self._expected: list[pb.Step] = []  # required or pending; the earliest origin is last
+        self._outcomes: list[pb.Step] = []  # required; the lowest sequence is last
         self._complete = 0  # every outcome up to this sequence is known
         self._ahead: set[int] = set()
         self._last = 0
@@ -51,16 +52,19 @@ class History:
     def load(self, response: pb.ReadStepsResponse) -> None:
         for step in response.steps:
             self._add(step)
+        self.is_loaded, self.steps_left = True, response.history.steps_left
         self._note(response.history, complete=True)
-        self._expected = [step for step in self.steps.values() if step.HasField("origin")]
-        self.loaded = response.history.last_sequence
-        self.acted_on = {
-            step.origin.after_sequence: origin_time(step)
-            for step in reversed(self._expected)
-            if step.origin.after_sequence
-        }
-        self.unordered = [step.name for step in response.steps if not step.HasField("origin")]
+        self._loaded_sequence = response.history.last_sequence
+        self.patches.update(response.patches)
+        steps = [step for step in response.steps if step.name not in self._confirmed]
+        self._uncalled = {step.name: step for step in steps if step.required}
+        self._expected = [
+            step for step in reversed(steps) if step.HasField("origin") and (step.required or _is_pending(step))
+        ]
         self._expected.sort(key=lambda step: -step.origin.after_sequence)
+        self._outcomes = sorted(
+            (each for each in steps if each.required and each.sequence), key=lambda each: -each.sequence
+        )
         if response.HasField("suspended_sequence"):
             self.suspended = response.suspended_sequence
 
@@ -75,9 +79,12 @@ class History:
             if (known := self.steps.get(step.name)) is not None and known.result_omitted:
                 self.steps[step.name] = with_result(known, None if step.result_omitted else step.result)
 
-    def drop_result(self, step: pb.Step) -> None:
-        if step.result.ByteSize() > _KEPT_RESULT_MAX:
-            self.steps[step.name] = with_result(step, None)
+    def remove(self, name: str) -> None:
+        """For a wait that the broker has renamed."""
+        self.confirm(name)
+        del self.steps[name]
+        self._unnumbered.discard(name)
+        self._queue = sorted(entry for entry in self._queue if entry[1] != name)
 
     def _add(self, step: pb.Step) -> None:
         if (known := self.steps.get(step.name)) is not None and known.sequence:
@@ -92,6 +99,7 @@ class History:
 
     def _note(self, history: pb.StepHistory, *, complete: bool) -> None:
         self._last = max(self._last, history.last_sequence)
+        self.steps_left, self.can_hold = min(self.steps_left, history.steps_left), history.can_hold
         self._signal_available = history.signal_available or (self._signal_available and not complete)
         if complete:
             self._complete = max(self._complete, history.last_sequence)
@@ -108,29 +116,59 @@ class History:
         return self.steps[self._queue[0][1]] if self._queue and self._queue[0][0] <= self._complete else None
 
     def pop(self) -> None:
-        self.seen = max(self.seen, heapq.heappop(self._queue)[0])
+        sequence, name = heapq.heappop(self._queue)
+        self.seen = max(self.seen, sequence)
+        if (step := self.steps[name]).result.ByteSize() > _KEPT_RESULT_MAX:
+            self.steps[name] = with_result(step, None)
 
     def pass_gaps(self) -> None:
         """Requires that there is no next outcome."""
         self.seen = max(self.seen, self._complete)
 
-    def missing_call(self, before: pb.Step | None) -> pb.Step | None:
-        """Returns a step that an earlier run had called before this outcome, or at all, and that this run has not."""
-        expected = self._expected
-        while expected and expected[-1].name in self.called:
-            expected.pop()
-        if expected and (before is None or expected[-1].origin.after_sequence < before.sequence):
-            return expected[-1]
-        return None
-
-    def successors(self, step: pb.Step) -> set[str]:
-        """The steps that an earlier run called in response to this outcome."""
-        return {each.name for each in self._expected if each.origin.after_sequence == step.sequence}
-
-    def stop_expecting(self) -> None:
-        self._expected.clear()
-
     @property
     def is_behind(self) -> bool:
         """Whether a poll may return an outcome at once."""
         return self._last > self._complete or bool(self._unnumbered) or self._signal_available
+
+    # The replay gate.
+
+    def confirm(self, name: str) -> None:
+        self._confirmed.add(name)
+        self._uncalled.pop(name, None)
+
+    def admits(self, name: str) -> bool:
+        """Whether a step may start."""
+        if (step := self.steps.get(name)) is not None and _is_pending(step):
+            earliest = self._last_unconfirmed(self._outcomes)
+            return earliest is None or earliest.sequence > step.origin.after_sequence
+        return not self._uncalled and not (self._queue and self._queue[0][0] <= self._loaded_sequence)
+
+    def missing_call(self, before: pb.Step | None) -> pb.Step | None:
+        """Returns a step that an earlier run had called before this outcome, or a required one, that is uncalled."""
+        if before is None:
+            return next(iter(self._uncalled.values()), None)
+        step = self._last_unconfirmed(self._expected)
+        return step if step is not None and step.origin.after_sequence < before.sequence else None
+
+    def overdue_call(self) -> pb.Step | None:
+        """Returns an uncalled required step that an earlier run had called with the outcomes received so far."""
+        return next((step for step in self._uncalled.values() if step.origin.after_sequence <= self.received), None)
+
+    def uncalled_wait(self, signal: str, after_sequence: int) -> pb.Step | None:
+        wanted = pb.STEP_KIND_SIGNAL, signal, after_sequence
+        steps = self._uncalled.values()
+        return next((step for step in steps if (step.kind, step.type, step.origin.after_sequence) == wanted), None)
+
+    def require_successors(self, failed: pb.Step) -> None:
+        """Also requires the pending steps that an earlier run started in response to this outcome."""
+        for step in self._expected:
+            if step.origin.after_sequence == failed.sequence and step.name not in self._confirmed:
+                step.required, self._uncalled[step.name] = True, step
+
+    def forget_pending(self) -> None:
+        self._expected = [step for step in self._expected if step.required]
+
+    def _last_unconfirmed(self, steps: list[pb.Step]) -> pb.Step | None:
+        while steps and steps[-1].name in self._confirmed:
+            steps.pop()
+        return steps[-1] if steps else None

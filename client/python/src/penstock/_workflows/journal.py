@@ -10,8 +10,8 @@ from typing import Any, NoReturn
 from penstock._context import Context
 from penstock._outcome import Cancelled, Outcome, Reject
 from penstock._proto import workflow_service_pb2 as pb
-from penstock._warnings import warn_task
-from penstock._workflows.audit import Audit
+from penstock._times import to_timedelta
+from penstock._workflows import stops
 from penstock._workflows.exceptions import Suspended
 from penstock._workflows.finality import Finality
 from penstock._workflows.history import History, has_ended, with_result
@@ -27,17 +27,22 @@ class Journal:
         self.history = History()
         self.finality = Finality()
         self.log = ReplayLog(context, self.history)
-        self.audit = Audit(context, self.history)
+        self.is_fake = context._root is None
+        """A test calls the handler directly, so nothing reads the outcome."""
         self.in_flight = 0
+        """Apart from a held poll, for which nothing has to wait."""
         self.applied = 0
         self.closed = False
         self.outcome: Outcome | None = None
         """Replaces the handler's own."""
-        self.unstored_failure: str | None = None
-        """A fan-out whose items have raised an error."""
+        self.unfinished: list[str] = []
+        """Steps with children that the handler has not waited for."""
+        self.hint = ""
+        """A known reason why this replay may take another path."""
         self._on_change = on_change
         self._loaded: Future[None] | None = None
-        self._required_path: list[tuple[str, set[str], str]] = []
+        self._patched: dict[str, bool] = {}
+        self._new_patches: set[str] = set()
 
     # Requests. If one fails, it ends the run and its future has the value None, so call `check` afterwards.
 
@@ -62,10 +67,25 @@ class Journal:
             if not request.HasField("poll"):
                 self.applied += 1
                 self._count_progress(request)
+            if request.signal.replaces:
+                self.history.remove(request.signal.replaces)
+            if response.HasField("run_timeout"):
+                self.context._restart_timeout(to_timedelta(response.run_timeout).total_seconds())
+            self._new_patches.difference_update(request.patches)
             self.finality.on_reported(request.handled)
             self.history.update(response)
 
-        return self._request(request.name or "(poll)", "ApplyStep", request, record)
+        request.patches.extend(sorted(self._new_patches))
+        return self._request(request.name or "(poll)", "ApplyStep", request, record, is_held=request.poll.hold)
+
+    def patched(self, name: str) -> bool:
+        """Requires the loaded history."""
+        with self.lock:
+            if name not in self._patched:
+                self._patched[name] = name in self.history.patches or self.history.missing_call(None) is None
+                if self._patched[name] and name not in self.history.patches:
+                    self._new_patches.add(name)
+            return self._patched[name]
 
     def _count_progress(self, request: pb.ApplyStepRequest) -> None:
         context, known = self.context, self.history.steps.get(request.name)
@@ -75,20 +95,22 @@ class Journal:
             context._attempts_reset = True
             context._reporter.attempts_reset(context._run)
 
-    def _request(self, name: str, method: str, request: Any, record: Callable[[Any], Any]) -> Future[Any]:
+    def _request(
+        self, name: str, method: str, request: Any, record: Callable[[Any], Any], *, is_held: bool = False
+    ) -> Future[Any]:
         future: Future[Any] = Future()
 
         def receive(response: Any) -> None:
-            self.in_flight -= 1
+            self.in_flight -= not is_held
             if isinstance(response, Exception):
-                self.fail(name, response)
+                self._fail(name, response)
                 future.set_result(None)
             else:
                 future.set_result(record(response))
             self._on_change()
 
         with self.lock:
-            self.in_flight += 1
+            self.in_flight += not is_held
             self._transmit(method, request, receive)
         return future
 
@@ -119,53 +141,37 @@ class Journal:
         if (output := self.context._output) is not None and not self.closed and self.outcome is None:
             output.keep()
 
-    def warn(self, code: str, message: str) -> None:
-        warn_task(code, self.context, message)
-
-    # Errors that a replay cannot reproduce exactly.
-
-    def require_stored_path(self, step: pb.Step, problem: str) -> None:
-        with self.lock:
-            self._required_path.append((step.name, self.history.successors(step), problem))
-
-    def verify_path(self) -> None:
-        """Ends the run if the handler has responded to such an error with other steps than before."""
-        with self.lock:
-            self.audit.check_overtaken()
-        if self.unstored_failure is not None:
-            self.warn(
-                "inexact-error",
-                f"step {self.unstored_failure!r}: the error of its items is not stored, so a replay may take another "
-                "path; load the items with step.run",
-            )
-        for name, successors, problem in self._required_path:
-            if successors and successors.isdisjoint(self.history.called):
-                self._halt_invalid(name, f"the replay took another path after its error, because {problem}")
-
     # The end of the run.
 
-    def fail(self, name: str, error: Exception) -> None:
-        if isinstance(error, InvalidArgument | FailedPrecondition):
-            self._halt_invalid(name, str(error))
+    def _fail(self, name: str, error: Exception) -> None:
+        if isinstance(error, InvalidArgument):
+            self.halt(stops.invalid_step(name, str(error)))
+        elif isinstance(error, FailedPrecondition):
+            self.halt(stops.mismatch(name, str(error)))
         elif isinstance(error, Aborted):
             self.halt(Outcome("cancelled"))
         else:
-            outcome = Outcome("retry", error_type=type(error).__qualname__, message=str(error), surprise=True)
-            outcome.error = error
-            self.halt(outcome)
+            self.halt_with(error)
 
-    def reject(self, name: str, problem: str) -> NoReturn:
-        raise Reject(self._halt_invalid(name, problem)) from None
+    def halt_with(self, error: Exception) -> None:
+        outcome = Outcome("retry", error_type=type(error).__qualname__, message=str(error), surprise=True)
+        outcome.error = error
+        self.halt(outcome)
 
-    def _halt_invalid(self, name: str, problem: str) -> str:
-        message = f"step {name!r:.300}: {problem}"
-        self.halt(Outcome("reject", error_type="step", message=message, surprise=True))
-        return message
+    def refuse(self, name: object, problem: str) -> NoReturn:
+        self.stop(stops.invalid_step(name, problem))
+
+    def stop(self, outcome: Outcome) -> NoReturn:
+        self.halt(outcome)
+        raise (Reject if self.is_fake else Suspended)(outcome.message) from None
 
     def halt(self, outcome: Outcome) -> None:
         with self.lock:
-            self.outcome = self.outcome or outcome
-            self._on_change()
+            if self.outcome is None:
+                self.outcome = outcome
+                if outcome.stop == "mismatch":
+                    self.log.on_mismatch()
+                self._on_change()
 
     @property
     def has_ended(self) -> bool:
@@ -187,6 +193,8 @@ class Journal:
         if outcome.kind == "cancelled":
             self.context._cancel("lease_lost")
             raise Cancelled("lease_lost")
+        if outcome.stop and not self.is_fake:
+            raise Suspended(outcome.message)
         if outcome.kind == "reject":
             raise Reject(outcome.message)
         raise outcome.error or Suspended("this run of the handler has ended")
@@ -195,10 +203,23 @@ class Journal:
         """Returns what to report, given the handler's own outcome."""
         with self.lock:
             self.log.flush()
-            if outcome.kind == "done":
-                self.verify_path()
-            if not self.context.cancelled:
-                self.audit.check_renamed()
-            if self.outcome is None or (self.outcome.steps and self.finality.overrides_suspension(raised)):
-                return self.finality.judge(outcome, raised)
-            return self.outcome
+            if self.outcome is not None and not (self.outcome.steps and self.finality.overrides_suspension(raised)):
+                return self.outcome
+            if (name := self._overdue_step()) and not self.context.cancelled:
+                return stops.ended_early(name, outcome, self.hint)
+            if outcome.kind == "done" and (name := self._unfinished_step()):
+                message = (
+                    f"the handler returned before step {name!r} had ended, which would cancel its children; await the "
+                    "step or cancel its asyncio task, or use context.enqueue for work that outlives the handler"
+                )
+                return Outcome("retry", error_type="step", message=message, surprise=True)
+            return outcome if outcome.stop else self.finality.judge(outcome, raised)
+
+    def _overdue_step(self) -> str:
+        if not self.history.is_loaded:
+            return str(self.context._delivery.first_step)
+        return "" if (step := self.history.overdue_call()) is None else step.name
+
+    def _unfinished_step(self) -> str:
+        steps = self.history.steps
+        return next((name for name in self.unfinished if name not in steps or not has_ended(steps[name])), "")

@@ -51,7 +51,7 @@ class ReplayLog:
 
     def on_received(self) -> None:
         if self._replaying and not self._was_here_before() and self._history.missing_call(None) is None:
-            self._replaying = not self._history.called.issuperset(self._history.unordered)
+            self._replaying = False
             self.flush()
 
     def on_suspended(self) -> None:
@@ -60,6 +60,11 @@ class ReplayLog:
         self.flush()
         self._held = deque(maxlen=0)
         self._suspended = True
+
+    def on_mismatch(self) -> None:
+        """The broker repeats such a run, which must not fill the task's log."""
+        self._drop()
+        self._held = deque(maxlen=0)
 
     def _drop(self) -> None:
         self._held.clear()

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.blocking import block_on
 from penstock._workflows.exceptions import ChildFailed
-from penstock._workflows.runtime import Runtime, child_failed, decode
+from penstock._workflows.runtime import Runtime
 
 R = TypeVar("R", covariant=True)
 
@@ -24,12 +24,6 @@ class _Results(Generic[R]):
     def __len__(self) -> int:
         return self._step.children
 
-    def _values(self, page: pb.ReadStepResultsResponse) -> Iterator[R | ChildFailed]:
-        name = self._step.name
-        for child in page.children:
-            completed = child.state == pb.STEP_STATE_COMPLETED
-            yield decode(name, child.result, self._wanted) if completed else child_failed(name, child)
-
 
 class MapResults(_Results[R]):
     """Yields the results in input order, with None for each tolerated failure. Valid until the handler returns."""
@@ -41,9 +35,8 @@ class MapResults(_Results[R]):
         """Yields a `ChildFailed` for each tolerated failure instead."""
         offset = 0
         while offset < len(self):
-            page = block_on(self._runtime.read_page(self._step, offset))
-            yield from self._values(page)
-            offset = page.next_offset or len(self)
+            values, offset = block_on(self._runtime.read_page(self._step, offset, self._wanted))
+            yield from values
 
 
 class AsyncMapResults(_Results[R]):
@@ -61,7 +54,6 @@ class AsyncMapResults(_Results[R]):
         """Yields a `ChildFailed` for each tolerated failure instead."""
         offset = 0
         while offset < len(self):
-            page = await self._runtime.read_page(self._step, offset)
-            for value in self._values(page):
+            values, offset = await self._runtime.perform(self._runtime.read_page, self._step, offset, self._wanted)
+            for value in values:
                 yield value
-            offset = page.next_offset or len(self)

@@ -1,10 +1,11 @@
-"""The retries and the timeout of one `run` step."""
+"""The retries, the timeout and the cost of one `run` step."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple, TypedDict
 
+from penstock._costs import checked_costs
 from penstock._options import fill_spec, without_timeout
 from penstock._proto import task_pb2
 from penstock._times import Seconds, to_seconds
@@ -25,11 +26,18 @@ class RunOptions(TypedDict, total=False):
     backoff_jitter: float | None
     timeout: Seconds | None
     """The longest time for one attempt, which then fails with `TimeoutError`."""
+    cost: Mapping[str, int] | None
+    """The amounts that each attempt takes from the task's throttles before it starts, as in `{"tokens": 800}`."""
 
 
 class RunPolicy(NamedTuple):
     retries: task_pb2.RetryPolicy | None = None
     timeout: float | None = None
+    costs: Mapping[str, int] | None = None
+
+    @property
+    def is_single(self) -> bool:
+        return self.retries is not None and self.retries.max_attempts == 1
 
 
 def parse(options: Mapping[str, Any]) -> RunPolicy:
@@ -45,5 +53,6 @@ def parse(options: Mapping[str, Any]) -> RunPolicy:
     if options.get("backoff_multiplier") is not None and options.get("backoff") not in (None, "exponential"):
         raise InvalidArgument("backoff_multiplier: requires exponential backoff", field="backoff_multiplier")
     spec = task_pb2.TaskSpec()
-    fill_spec(spec, without_timeout(options))
-    return RunPolicy(spec.retry_policy if spec.HasField("retry_policy") else None, seconds.get("timeout"))
+    fill_spec(spec, without_timeout({name: value for name, value in options.items() if name != "cost"}))
+    costs = None if options.get("cost") is None else checked_costs(options["cost"], "cost")
+    return RunPolicy(spec.retry_policy if spec.HasField("retry_policy") else None, seconds.get("timeout"), costs)

@@ -8,35 +8,28 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import logging
 import math
 import threading
-from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Coroutine, Iterator, Mapping
 from concurrent.futures import Future
-from typing import Any
+from typing import Any, get_args
 
 from penstock._clock import monotonic
 from penstock._context import Context
-from penstock._outcome import Outcome
+from penstock._outcome import Cancelled, Outcome
 from penstock._output.attribution import Attribution
-from penstock._payload import JSON
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._times import set_duration, to_timedelta
-from penstock._workflows.branches import Branch, is_done
-from penstock._workflows.call import Call, State, cancellations_of, enclosing_step
-from penstock._workflows.cleanup import find_cleanup
+from penstock._workflows import stops, waits
+from penstock._workflows.branches import AnyTask, Survey
+from penstock._workflows.call import Branch, Call, State, cancellations_of, enclosing_step
 from penstock._workflows.failures import cancellation, cancelled_after
-from penstock._workflows.gc_pause import gc_pause
 from penstock._workflows.history import has_ended
 from penstock._workflows.journal import Journal
-from penstock._workflows.loop_timers import timers_of
-from penstock._workflows.quiescence import Quiescence
-from penstock._workflows.races import Race, marker_name
-from penstock._workflows.rivals import CLOSE, Timeline, rivals_of
-from penstock._workflows.survey import Survey
+from penstock._workflows.loop_hooks import branches_of
 from penstock._workflows.ticker import Ticker
-from penstock._workflows.waits import Waits
 
 _log = logging.getLogger("penstock.worker")
 # How much longer than an earlier run a replay may take to call or cancel a step, and the same while it is visibly busy.
@@ -45,14 +38,12 @@ _GRACE_WHILE_BUSY = 30.0
 _LOCAL_BACKOFF_MAX = 1.0
 _POLL_INTERVAL_MIN = 0.05
 _POLL_INTERVAL_MAX = 1.0
+# A handler that can only wait is suspended this long before its run timeout.
+_TIMEOUT_MARGIN = 1.0
+# After a halt: when the tasks that were waiting outside steps are cancelled, and when the handler's own is.
 _UNWIND_TIME = 0.5
-# Steps that end sooner need no survey to find out who is waiting for them.
-_RACE_DELAY = 0.005
-_SLOT_WARNING_TIME = 60.0
-# With more open steps than this, a survey per outcome would dominate a replay.
-_FEW_CALLS = 64
-# That survey is needed all the same if a native timer is due within this time.
-_NEAR_TIMER = 10.0
+_UNWIND_TIME_MAX = 10.0
+_PARKED: tuple[State, ...] = ("starting", "waiting", "draining")
 
 _creation = threading.Lock()
 
@@ -60,38 +51,43 @@ _creation = threading.Lock()
 def scheduler_of(context: Context) -> Scheduler:
     with _creation:
         if context._scheduler is None:
-            context._root = context._root or threading.current_thread()  # a test may call the handler directly
             context._scheduler = Scheduler(context)
         return context._scheduler
 
 
 class Scheduler:
     def __init__(self, context: Context) -> None:
-        self.journal = Journal(context, self._wake)
+        self.journal = Journal(context, self.wake)
+        self.attribution = Attribution(context)
+        self.in_step: set[object] = set()
+        """The tasks that are awaiting a method of `AsyncSteps`."""
+        self.unstarted: dict[Coroutine[Any, Any, Any], str] = {}
+        """The coroutines of `call` and `map` that nothing has awaited yet, with their steps."""
+        self.stored: Future[None] = Future()
+        """Finishes once the run has ended and its steps in flight are stored."""
         self._context, self._lock = context, self.journal.lock
         self._history, self._finality = self.journal.history, self.journal.finality
         self._ticker = Ticker(self._lock, self._tick, context)
-        self._quiescence = Quiescence()
-        self._waits = Waits()
-        self._race = Race()
-        self._timeline = Timeline(self._history)
         self._calls: dict[str, Call] = {}
-        self._states: Counter[State] = Counter()
-        self._branches: dict[Branch, None] = {}  # that have called a step, apart from the handler's own
-        self.attribution = Attribution(context, self._branches)
-        self._last_branch = context._root
+        self._in_state: dict[State, dict[Call, None]] = {state: {} for state in get_args(State)}
+        self._unsent: set[Call] = set()  # new steps that have started, and that the broker has yet to hear of
         self._abandoned: list[Call] = []  # whose cancellation has yet to be stored
         self._has_abandoned = False  # since the last outcome
-        self._reads: list[Future[Any]] = []
+        self._has_renamed = False
+        self._holders = 0
         self._received_time = self._progress_time = context._began
         self._poll_time = monotonic()
         self._last_poll: object = None
-        self._stranded: dict[Branch, object] = {}
-        self._drained: Future[None] = Future()
+        self._last_hold: object = None
+        self._hold: Future[None] | None = None
+        self._stranded: set[AnyTask] | None = None
+        self._closed: Future[None] = Future()
 
     # The context's side.
 
     def log(self, line: str) -> None:
+        if (body := enclosing_step.get()) is not None and body.is_repeat:
+            return
         if self._bypasses_replay():
             self._context._reporter.log(self._context._run, line)
         else:
@@ -111,27 +107,27 @@ class Scheduler:
     @contextlib.contextmanager
     def holding(self) -> Iterator[None]:
         """Neither delivers an outcome nor suspends while the caller waits inside the block."""
-        left: Future[None] = Future()
-        self.hold_until(left)
+        with self._lock:
+            self._holders += 1
         try:
             yield
         finally:
             with self._lock:
-                left.set_result(None)
+                self._holders -= 1
                 self._progress_time = monotonic()
-                self._wake()
+                self.wake()
 
     def forbid_in_body(self, what: str) -> None:
         if (body := enclosing_step.get()) is not None:
             problem = f"{what} cannot be used inside a step, which later runs skip; move it to the handler"
-            self.journal.reject(body.name, problem)
+            self.journal.refuse(body.name, problem)
 
     def check_follow_up(self) -> None:
         self.forbid_in_body("context.enqueue")
         if self.attribution.is_unassigned():
             with self._lock:
-                name = next((call.name for call in self._in_state("body")), "(timed out)")
-            self.journal.reject(
+                name = next((call.name for call in self._in_state["body"]), "(timed out)")
+            self.journal.refuse(
                 name,
                 "context.enqueue was called from a thread that may belong to this step, which later runs skip; enqueue "
                 "in the handler, and start the handler's threads with pool.submit(contextvars.copy_context().run, function)",
@@ -140,12 +136,22 @@ class Scheduler:
     def close(self) -> Future[None]:
         """Starts no further step. The future finishes when the steps in flight are stored."""
         with self._lock:
-            if not self.journal.has_ended:
-                self.journal.audit.on_overtaken([call.name for call in self._calls.values() if call.state != "resumed"])
+            self.in_step.add(self._context._root)  # it awaits no other task any more
+            self.note_unfinished([(call.name, call.branch) for call in self._calls.values() if call.has_children])
             self.journal.closed = True
             self.journal.log.flush()
-            self._unwind()
-        return self._drained
+            if self._is_sequential():
+                self._unwind()
+            else:  # a task that has yet to start may call a step
+                self.wake()
+        return self._closed
+
+    def note_unfinished(self, steps: list[tuple[str, Branch]]) -> None:
+        """For steps with children that the end of the handler cuts off."""
+        if steps:
+            branches = self._context._branches
+            lost = branches.survey(self.in_step).lost if branches else set()
+            self.journal.unfinished += [name for name, task in steps if task not in lost and not cancellations_of(task)]
 
     # The steps' side.
 
@@ -154,81 +160,86 @@ class Scheduler:
         with self._lock:
             if name in self._history.called:
                 problem = "the name is used twice in one run; give each step its own, such as f'send-{index}'"
-                self.journal.reject(name, problem)
+                self.journal.refuse(name, problem)
             if not self._context.cancelled:
                 self.journal.keep_output()
             self._progress_time = monotonic()
             origin = pb.StepOrigin(after_sequence=self._history.received)
             set_duration(origin.delay, self._progress_time - self._received_time, "delay")
-            if self._race.was_waiting(branch):
-                self.journal.audit.on_overtaken(list(self._calls), name)
             call = self._calls[name] = Call(name, kind, branch, origin, cancellations_of(branch))
-            self._states[call.state] += 1
+            self._in_state[call.state][call] = None
             self._history.call(name)
-            self._race = Race()
-            self._finality.on_called(call)
-            if branch is not self._context._root:
-                self._branches[branch] = None
-                self._ticker.serves_threads |= not isinstance(branch, asyncio.Task)
-                self._wake()
         try:
             yield call
+        except BaseException as error:
+            if not isinstance(error, Exception):  # it was cut off, and has shown no difference
+                with self._lock:
+                    self._history.confirm(name)
+            raise
         finally:
             with self._lock:
-                del self._calls[name]
-                self._states[call.state] -= 1
-                if call.state != "resumed" and not self.journal.has_ended:
-                    self._has_abandoned = True
-                    self.journal.audit.on_overtaken([name])
-                self._race = Race()
+                del self._calls[name], self._in_state[call.state][call]
+                self._unsent.discard(call)
+                self._has_abandoned |= call.state != "resumed"
                 self._progress_time = monotonic()
-                self._wake()
+                self.wake()
+
+    @property
+    def is_idle(self) -> bool:
+        return not self._calls
 
     def set_state(self, call: Call, state: State) -> None:
         with self._lock:
-            self._states[call.state] -= 1
-            self._states[state] += 1
+            del self._in_state[call.state][call]
+            self._in_state[state][call] = None
             call.state = state
-            if state in ("starting", "waiting"):
+            if state in _PARKED:
                 call.resumption = Future()
             elif state == "body":
-                self._wake()
+                self.wake()
 
-    def admit(self, call: Call) -> Future[pb.Step | None] | None:
-        """Unless a new step can start at once, returns a future that finishes once the failures before it are known."""
+    def confirm(self, call: Call, state: State) -> None:
+        """The call matches what is stored under its name."""
         with self._lock:
-            may_have_cancelled = len(self._calls) > 1 and isinstance(call.branch, asyncio.Task)
-            if self._finality.is_decided and not self._abandoned and not may_have_cancelled:
-                return None
+            self._history.confirm(call.name)
+            self._progress_time = monotonic()
+            self.set_state(call, state)
+
+    def admit(self, call: Call) -> Future[pb.Step | None]:
+        """The future finishes when a new or pending step may start, or at the end of the run."""
+        with self._lock:
             self.set_state(call, "starting")
-            self._wake()
-            return call.resumption
+            admission = call.resumption
+            if self._is_alone(call) and not self._abandoned and self._history.admits(call.name):
+                self._start(call, Survey())
+            else:
+                self.wake()
+            return admission
 
     def needs_start(self) -> bool:
         """Whether the broker must know of a `run` step before its function has any effect."""
         with self._lock:
             return len(self._calls) > 1 or self._has_abandoned or bool(self._finality.unreported())
 
-    def park(self, call: Call, backoff: float | None = None) -> Future[pb.Step | None]:
+    def send(self, call: Call, request: pb.ApplyStepRequest) -> Future[None]:
+        with self._lock:
+            if not request.HasField("run"):
+                request.handled.extend(self._finality.unreported())
+            self._unsent.discard(call)
+            call.request = self.journal.apply(request)
+            return call.request
+
+    def park(self, call: Call, backoff: float | None = None, state: State = "waiting") -> Future[pb.Step | None]:
         """The future has the step's outcome, or None after the backoff or at the end of the run."""
         with self._lock:
-            self.set_state(call, "waiting")
+            self.set_state(call, state)
             call.retry_time = None if backoff is None else monotonic() + backoff
-            if (step := self._history.peek()) is not None and self._is_sequential(call, step):
-                self._deliver(call, step, None)
+            step = self._history.peek()
+            if step is not None and step.name == call.name and self._is_alone(call) and self._is_ready(step):
+                self._deliver(call, step)
             else:
-                self._wake()
+                self.wake()
             return call.resumption
-
-    def _is_sequential(self, call: Call, step: pb.Step) -> bool:
-        if step.name != call.name or len(self._calls) > 1 or call.branch is not self._last_branch:
-            return False
-        if self._race.has_waiters or (self._timeline.has_rivals and call.branch is not self._context._root):
-            return False
-        if self._branches and (step.state != pb.STEP_STATE_COMPLETED or isinstance(call.branch, asyncio.Task)):
-            return False
-        ready = not step.result_omitted and cancelled_after(step) is None
-        return ready and not self.journal.has_ended and self._history.missing_call(step) is None
 
     def abandon(self, call: Call) -> None:
         """Stores the cancellation of a `run` step as its failure, unless it already has an outcome."""
@@ -242,86 +253,82 @@ class Scheduler:
                 self._history.received = call.received_before
                 self.set_state(call, "active")
 
-    def hold_until(self, read: Future[Any]) -> None:
-        """Delivers nothing while a branch reads results, since a replay may take another time for that."""
-        with self._lock:
-            self._reads = [each for each in self._reads if not each.done()] + [read]
+    def _is_sequential(self) -> bool:
+        return (branches := branches_of(self._context)) is None or branches.is_sequential
+
+    def _is_alone(self, call: Call) -> bool:
+        is_only = len(self._calls) == 1 and call.branch is self._context._root and not self._holders
+        return is_only and self._is_sequential() and not self.journal.has_ended
+
+    def _is_ready(self, step: pb.Step) -> bool:
+        return not step.result_omitted and cancelled_after(step) is None and self._history.missing_call(step) is None
 
     # Advancing. Each method returns the seconds until it wants to run again, if no event comes first.
 
-    def _wake(self) -> None:
-        if self.journal.has_ended:
-            self._unwind()
-        elif self._states["waiting"] or self._states["starting"] or self._abandoned:
-            self._ticker.request()
-        elif self._may_race and not self._race.is_observed:
-            self._ticker.request(_RACE_DELAY)
+    def wake(self) -> None:
+        with self._lock:
+            if self._context.cancelled:
+                self._unwind()
+            elif self.journal.has_ended or self._abandoned or self._any(*_PARKED):
+                self._ticker.request()
 
-    @property
-    def _may_race(self) -> bool:
-        return bool(self._branches and self._calls)
+    def _any(self, *states: State) -> bool:
+        return any(self._in_state[state] for state in states)
 
     def _tick(self) -> None:
         try:
-            with gc_pause:
-                if self.journal.has_ended:
-                    self._unwind()
-                    self._interrupt_stranded()
-                elif (delay := self._advance()) < math.inf:
-                    self._ticker.request(delay)
+            if (delay := self._end() if self.journal.has_ended else self._advance()) < math.inf:
+                self._ticker.request(delay)
+        except Cancelled:  # a child process raises it from a signal handler
+            raise
         except Exception as error:  # parked steps would wait forever
             _log.exception("cannot schedule the steps of a handler task=%s", self._context.id)
-            self.journal.fail("", error)
+            self.journal.halt_with(error)
+            self._unwind()
 
     def _advance(self) -> float:
         self._abandoned = [call for call in self._abandoned if not self._store_cancellation(call)]
-        if self._abandoned or self._states["resumed"] or not all(read.done() for read in self._reads):
+        if self._abandoned or self._holders or self._any("resumed", "checking") or not self._any(*_PARKED):
             return math.inf
-        if self._states["starting"]:
-            return self._admit_starting()
-        step = self._history.peek() if self._states["waiting"] else None
-        if (
-            step is None
-            and self._may_race
-            and not self._race.is_observed
-            and not self._is_wide(0)
-            and isinstance(delay := self._settle(), float)
-        ):
-            return delay
-        if not self._states["waiting"]:
+        if admitted := [call for call in self._in_state["starting"] if self._history.admits(call.name)]:
+            if any(call.is_cancelling for call in self._in_state["body"]) and self._stalled() < _GRACE:
+                return _POLL_INTERVAL_MIN
+            survey = self._survey()
+            for call in admitted:
+                self._start(call, survey)
             return math.inf
+        step = self._history.peek()
         return self._wait_for_broker() if step is None else self._pass_on(step)
 
     def _survey(self) -> Survey:
-        in_step = {call.branch for call in self._calls.values()}
-        return Survey(self._context, self._branches, in_step, deep=len(in_step) <= _FEW_CALLS)
+        return Survey() if (branches := branches_of(self._context)) is None else branches.survey(self.in_step)
 
-    def _settle(self, *, thorough: bool = False) -> Survey | float:
-        survey = self._quiescence.observe(self._survey, thorough=thorough)
-        if isinstance(survey, Survey):
-            self._branches = {branch: None for branch in self._branches if not is_done(branch)}
-            if self._may_race:
-                self._race.observe(survey, self._calls.values())
-        return survey
+    def _stalled(self) -> float:
+        return monotonic() - self._progress_time
 
-    def _store_lost_race(self) -> bool:
-        """Returns whether it has sent a marker, which must be stored before the run continues."""
-        name = marker_name(self._history.received)
-        if not self._race.is_lost or name in self._history.steps:
-            return False
-        origin = pb.StepOrigin(after_sequence=self._history.received)
-        set_duration(origin.delay, monotonic() - self._context._began, "delay")
-        run = pb.ApplyStepRequest.Run(result=pb.StepValue(data=self._race.place, content_type=JSON))
-        self.hold_until(self.journal.apply(pb.ApplyStepRequest(name=name, origin=origin, run=run)))
-        return True
-
-    def _in_state(self, state: State) -> list[Call]:
-        return [call for call in self._calls.values() if call.state == state] if self._states[state] else []
-
-    def _resume(self, call: Call, step: pb.Step | None = None) -> None:
-        self.set_state(call, "active" if step is None else "resumed")
-        self._quiescence.reset()
+    def _resume(self, call: Call, state: State, step: pb.Step | None = None) -> None:
+        self.set_state(call, state)
         call.resumption.set_result(step)
+
+    def _start(self, call: Call, survey: Survey) -> None:
+        is_new = call.name not in self._history.steps
+        if self.journal.has_ended or self._refuse_timeout([call], survey):
+            return
+        if is_new and self._history.steps_left <= len(self._unsent):
+            problem = "the task has reached the limit on steps; use step.map, or continue in a follow-up task"
+            self.journal.halt(stops.invalid_step(call.name, problem))
+            return
+        if is_new:
+            self._unsent.add(call)
+        self._finality.on_starting(call, (survey.busy | survey.opaque) - self.in_step)
+        self._resume(call, "active")
+
+    def _refuse_timeout(self, calls: list[Call], survey: Survey) -> bool:
+        for call in calls:
+            if call.is_wait and call.branch in survey.timed:
+                self.journal.halt(stops.invalid_step(call.name, waits.NATIVE_TIMEOUT))
+                return True
+        return False
 
     def _store_cancellation(self, call: Call) -> bool:
         """Returns whether the step has ended."""
@@ -330,54 +337,40 @@ class Scheduler:
         step = self._history.steps.get(call.name)
         if step is None or not has_ended(step):
             run = cancellation(monotonic() - self._context._began)
-            call.request = self.journal.apply(pb.ApplyStepRequest(name=call.name, origin=call.origin, run=run))
+            self.send(call, pb.ApplyStepRequest(name=call.name, origin=call.origin, run=run))
             return False
         if step.state == pb.STEP_STATE_FAILED:
             self._finality.on_abandoned(call.name)
         return True
 
-    def _admit_starting(self) -> float:
-        if any(call.is_cancelling for call in self._in_state("body")) and self._stalled() < _GRACE:
-            return _POLL_INTERVAL_MIN
-        survey = None if self._finality.is_decided else self._settle()
-        if isinstance(survey, float):
-            return survey
-        for call in self._in_state("starting"):
-            if survey is not None:
-                self._finality.on_starting(call, survey)
-            self._resume(call)
-        return math.inf
-
-    def _stalled(self) -> float:
-        return monotonic() - self._progress_time
-
     def _hold_for_replay(self, before: pb.Step | None) -> float:
         """Waits until the handler has called what an earlier run had called by this point. Returns 0 to proceed."""
         if (missing := self._history.missing_call(before)) is None:
             return 0
-        if not isinstance(survey := self._settle(), Survey):
-            return survey
-        self._waits.note(survey)
-        timed = bool(survey.native_timeouts())
-        grace = _GRACE_WHILE_BUSY if survey.busy() & survey.awaited else _GRACE
-        limit = to_timedelta(missing.origin.delay).total_seconds() + grace
-        marker = self._history.steps.get(marker_name(self._history.received))
-        if marker is not None and marker.name not in self._history.called:
-            if not self._has_reached(marker):
-                left = to_timedelta(marker.origin.delay).total_seconds()
-                may_move = survey.busy() or any(timeout < left for timeout in survey.native_timeouts())
-                if self._stalled() < left + grace and (may_move or not self._race.is_lost):
-                    return min(_RACE_DELAY + self._stalled() / 20, _POLL_INTERVAL_MIN)
-                self.journal.audit.on_uncertain_race(next(iter(self._calls)))
-            self._history.called.add(marker.name)
+        if self._has_renamed and self._rename_wait():
+            return math.inf
+        if not self._is_sequential():
+            survey = self._survey()
+            grace = _GRACE_WHILE_BUSY if (survey.busy & survey.awaited) - self.in_step else _GRACE
+            if (left := to_timedelta(missing.origin.delay).total_seconds() + grace - self._stalled()) > 0:
+                return min(left, _POLL_INTERVAL_MAX)
+        if not missing.required:
+            self._history.forget_pending()
             return self._hold_for_replay(before)
-        if self._stalled() < limit and (timed or not survey.is_alone()):
-            return _POLL_INTERVAL_MIN
-        self._history.stop_expecting()
-        return 0
+        if not self._rename_wait():
+            other = next(call for state in _PARKED for call in self._in_state[state])
+            self.journal.halt(stops.uncalled(missing.name, f"reached step {other.name!r}", self.journal.hint))
+        return math.inf
 
-    def _has_reached(self, marker: pb.Step) -> bool:
-        return marker.result.data == self._race.place if marker.result.data else self._race.is_lost
+    def _rename_wait(self) -> bool:
+        for call in self._in_state["starting"]:
+            if call.signal is None or call.name in self._history.steps:
+                continue
+            if stored := self._history.uncalled_wait(call.signal, call.origin.after_sequence):
+                call.replaces, self._has_renamed = stored.name, True
+                self._resume(call, "checking")
+                return True
+        return False
 
     def _pass_on(self, step: pb.Step) -> float:
         call = self._calls.get(step.name)
@@ -387,156 +380,139 @@ class Scheduler:
             return _POLL_INTERVAL_MAX  # the handler is going to cancel it again
         if delay := self._hold_for_replay(step):
             return delay
-        if call is not None and step.result_omitted:
-            self.hold_until(self.journal.load_results(step.name))
-            return math.inf
-        survey = None if self._is_wide_gather(step) else self._settle()
-        if isinstance(survey, float):
-            return survey
         if call is None:
             self._history.pop()
-            self._history.drop_result(step)
             return 0
-        if survey is not None and self._has_outlasted_timer(call, step, survey):
-            return _RACE_DELAY
-        if not self._store_lost_race():
-            self._deliver(call, step, survey)
-        elif step.sequence in self._history.acted_on:
-            self.journal.audit.on_uncertain_race(step.name)
+        if not step.result_omitted:
+            self._deliver(call, step)
+        elif not self.journal.in_flight:
+            self.journal.load_results(step.name)
         return math.inf
 
-    def _has_outlasted_timer(self, call: Call, step: pb.Step, survey: Survey) -> bool:
-        """Whether a replayed step took longer than a timer that is too short to have left a marker."""
-        if step.sequence > self._history.loaded or marker_name(self._history.received) in self._history.steps:
-            return False
-        left = min(self._timeline.wait_for(step) / 2, CLOSE) - self._stalled()
-        if left > 0 and any(each is not None and each < left for each in rivals_of(call.branch, survey).values()):
-            self.journal.audit.on_uncertain_race(step.name)
-            return True
-        return False
-
-    def _is_wide(self, waited: float) -> bool:
-        """Whether there are many steps, whose branches the loop's turns have settled and no timer is about to wake."""
-        root = self._context._root
-        if len(self._calls) <= _FEW_CALLS or not isinstance(root, asyncio.Task) or self._ticker.serves_threads:
-            return False
-        return all(timer.seconds_left > waited + _NEAR_TIMER for timer in timers_of(self._context, root.get_loop()))
-
-    def _is_wide_gather(self, step: pb.Step) -> bool:
-        """Whether no decision depends on which branch awaits which."""
-        if step.state != pb.STEP_STATE_COMPLETED or self._race.has_waiters:
-            return False
-        waited = step.end_time.seconds - step.start_time.seconds
-        return self._waits.has_awaited(self._calls.get(step.name)) and self._is_wide(waited)
-
-    def _deliver(self, call: Call, step: pb.Step, survey: Survey | None) -> None:
+    def _deliver(self, call: Call, step: pb.Step) -> None:
         history, log = self._history, self.journal.log
-        if survey is not None:
-            self._waits.note(survey)
-        rivals = rivals_of(call.branch, survey) if survey is not None else {}
-        if self._timeline.advance(step, rivals):
-            self.journal.audit.on_uncertain_race(step.name)
         if step.state != pb.STEP_STATE_COMPLETED:
             if step.handled or (step.kind == pb.STEP_KIND_RUN and not step.HasField("origin")):
                 self._finality.final.add(step.name)
             else:
-                self._finality.on_delivered(call, survey)
+                self._finality.on_delivered(call, step.sequence)
         log.on_waiting()
         history.pop()
-        history.drop_result(step)
         call.received_before = history.received
         history.received = max(history.received, step.sequence)
         log.on_received()
-        self._last_branch, self._has_abandoned, self._received_time = call.branch, False, monotonic()
-        self._resume(call, step)
+        self._has_abandoned, self._received_time = False, monotonic()
+        self._resume(call, "resumed", step)
 
     def _wait_for_broker(self) -> float:
         """There is nothing to deliver."""
         if delay := self._hold_for_replay(None):
             return delay
         backoff = self._start_retries()
-        if self._states["active"] or self.journal.in_flight:
+        if self._any("active") or self.journal.in_flight:
             return backoff
-        if not isinstance(survey := self._settle(thorough=True), Survey):
-            return survey
         self._history.pass_gaps()
-        usage = self._waits.usage(self._in_state("waiting"), survey)
+        survey, waiting = self._survey(), list(self._in_state["waiting"])
+        if self._refuse_timeout(waiting, survey):
+            return math.inf
+        usage = waits.usage(waiting, survey, self.in_step, is_spare=self._history.can_hold)
         listed = [call for call in usage.calls if call.takes_signal]
-        working = self._states["body"] > 0 or backoff <= _LOCAL_BACKOFF_MAX
-        suspending = not working and self._stalled() >= usage.patience
+        working = self._any("body") or (backoff <= _LOCAL_BACKOFF_MAX and not self._any("draining"))
+        time_left = self._context.time_left - _TIMEOUT_MARGIN
+        is_due = self._stalled() >= usage.patience or (time_left <= 0 and usage.is_doubt)
+        ending = not working and (is_due or self._any("draining"))
         handled = []
-        if listed or suspending:
-            self._finality.on_waiting(survey)
+        if listed or ending:
+            self._finality.on_waiting(() if ending else (survey.busy | survey.opaque) - self.in_step)
             handled = self._finality.unreported()
         poll = (self._history.seen, listed, self.journal.applied)
-        interval = min(max(self._stalled() / 4, _POLL_INTERVAL_MIN), _POLL_INTERVAL_MAX)
-        next_poll = self._poll_time + (_POLL_INTERVAL_MAX if working else interval) - monotonic()
-        if (self._history.is_behind and poll != self._last_poll) or (handled if suspending else next_poll <= 0):
+        if (self._history.is_behind and poll != self._last_poll) or (ending and handled):
             self._last_poll = poll
             self._poll(listed, handled)
             return backoff
-        if suspending and self._store_lost_race():
+        if ending and usage.is_refused and not self._any("draining"):
+            self.journal.halt(stops.invalid_step(usage.calls[0].name, waits.BUSY_BRANCH))
             return math.inf
-        if suspending:
-            self._suspend(usage.calls, usage.warning, survey)
-            return _UNWIND_TIME if self._stranded else math.inf
-        if not working and self._stalled() > _SLOT_WARNING_TIME:
-            self.journal.warn(
-                "busy-branch",
-                "a step is waiting, but the handler keeps its worker slot because it is blocked on something else; "
-                "await the step's task or future, or use step.select",
-            )
-        return min(backoff, interval, next_poll)
+        # A handler that may still move could abandon a wait for which the held poll then takes a signal.
+        may_hold = ending or not (working or listed)
+        if may_hold and usage.calls and time_left > 0 and self._keep_holding(usage.calls):
+            return min(backoff, time_left, _POLL_INTERVAL_MAX)
+        if ending:
+            self._suspend(usage.calls)
+            return math.inf
+        interval = min(max(self._stalled() / 4, _POLL_INTERVAL_MIN), _POLL_INTERVAL_MAX)
+        if (next_poll := self._poll_time + (_POLL_INTERVAL_MAX if working else interval) - monotonic()) > 0:
+            return min(backoff, interval, next_poll)
+        self._poll(listed, handled)
+        return backoff
 
     def _start_retries(self) -> float:
         now, backoff = monotonic(), math.inf
-        for call in self._in_state("waiting"):
+        for call in list(self._in_state["waiting"]):
             if call.retry_time is not None and call.retry_time <= now:
-                self._resume(call)
+                self._resume(call, "active")
             elif call.retry_time is not None:
                 backoff = min(backoff, call.retry_time - now)
         return backoff
 
-    def _poll(self, listed: list[Call], handled: list[str]) -> None:
+    def _poll(self, calls: list[Call], handled: list[str], *, hold: bool = False) -> Future[None]:
         self._poll_time = monotonic()
-        poll = pb.ApplyStepRequest.Poll(seen=self._history.seen, waits=[call.name for call in listed])
+        poll = pb.ApplyStepRequest.Poll(seen=self._history.seen, waits=[call.name for call in calls], hold=hold)
         request = self.journal.apply(pb.ApplyStepRequest(poll=poll, handled=handled))
-        for call in listed:
-            call.poll = request
+        for call in calls:
+            if call.takes_signal:
+                call.poll = request
+        return request
+
+    def _keep_holding(self, calls: list[Call]) -> bool:
+        """Lets the broker hold one poll per state of the handler. Returns whether that poll is open."""
+        if self._context._reporter.draining:
+            return False
+        if self._hold is not None and not self._hold.done():
+            return True
+        state = (self._history.seen, self.journal.applied, calls)
+        if not self._history.can_hold or state == self._last_hold:
+            return False
+        self._last_hold, self._hold = state, self._poll(calls, [], hold=True)
+        return True
 
     # The end of the run.
 
-    def _suspend(self, calls: list[Call], warning: tuple[str, str] | None, survey: Survey) -> None:
-        if warning:
-            self.journal.warn(*warning)
-        if (place := find_cleanup(survey)) is not None:
-            self.journal.warn(
-                "cleanup-at-suspension",
-                f"a suspension in {place} runs the enclosing `finally` or `with` cleanup before the workflow has "
-                "ended; release the resource in a step, and register it with step.defer for failures",
-            )
+    def _suspend(self, calls: list[Call]) -> None:
         self.journal.log.on_suspended()
         self.journal.keep_output()
-        self._stranded = {branch: survey.position(branch) for branch in survey.in_state("message") & survey.awaited}
-        self._progress_time = monotonic()
-        self.journal.halt(Outcome("snooze", steps=[call.name for call in calls]))
+        is_drained = self._any("draining")
+        self.journal.halt(Outcome("release") if is_drained else Outcome("snooze", steps=[call.name for call in calls]))
+
+    def _end(self) -> float:
+        """A task that waits for a queue or a timer does not notice that the run has been halted, so it is cancelled."""
+        root = self._context._root
+        if self.journal.closed or self._context.cancelled or self.journal.is_fake or not isinstance(root, asyncio.Task):
+            self._unwind()
+            return math.inf
+        if self._stranded is None:
+            survey = self._survey()
+            self._stranded = ((survey.busy | survey.opaque) & survey.awaited) - self.in_step
+        if not self.stored.done():
+            self._progress_time = monotonic()
+            self._unwind()
+        elif self._stalled() >= _UNWIND_TIME_MAX:
+            root.cancel()
+            self._progress_time = monotonic()
+        elif self._stalled() >= _UNWIND_TIME:
+            while self._stranded:
+                self._stranded.pop().cancel()
+        return _UNWIND_TIME
 
     def _unwind(self) -> None:
-        for call in self._in_state("waiting") + self._in_state("starting"):
-            self.set_state(call, "resumed")
-            call.resumption.set_result(None)
-        busy = self._states["active"] or self._states["body"] or self.journal.in_flight
-        if self.journal.closed and not self._drained.done() and (not busy or self._context.cancelled):
-            self._drained.set_result(None)
-
-    def _interrupt_stranded(self) -> None:
-        """A branch that waits for a queue or an event does not notice that its producer has been suspended."""
-        if not self._stranded or self.journal.closed:
+        for call in [call for state in _PARKED for call in self._in_state[state]]:
+            self._resume(call, "resumed")
+        if (self._any("checking", "active", "body") or self.journal.in_flight) and not self._context.cancelled:
             return
-        if self._stalled() >= _UNWIND_TIME:
-            survey = self._survey()
-            for branch in survey.in_state("message"):
-                if self._stranded.get(branch) == survey.position(branch):
-                    del self._stranded[branch]
-                    survey.interrupt(branch)
-        self._ticker.request(_UNWIND_TIME)
+        if not self.stored.done():
+            self.stored.set_result(None)
+        if self.journal.closed and not self._closed.done():
+            for coroutine, name in list(self.unstarted.items()):
+                if inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED:
+                    self.journal.unfinished.append(name)
+            self._closed.set_result(None)

@@ -45,8 +45,6 @@ Cases = Mapping[str, OnSignal | After | NewTask[Any]]
 
 
 def fill_select(request: pb.ApplyStepRequest, cases: Cases, queue: str) -> None:
-    if not isinstance(cases, Mapping) or not cases:
-        raise InvalidArgument("cases: must be a dict with at least one case", field="cases")
     for name, case in cases.items():
         entry = request.select.cases.add()
         assign(entry, "name", name, "cases")
@@ -59,6 +57,22 @@ def fill_select(request: pb.ApplyStepRequest, cases: Cases, queue: str) -> None:
         else:
             expected = "OnSignal(...), After(...) or task.with_args(...)"
             raise InvalidArgument(f"cases[{name!r}]: must be {expected}, got a {type(case).__name__}", field="cases")
+
+
+def describe_change(step: pb.Step, cases: Cases) -> str:
+    """Returns how the cases differ from those of a stored select, if they do."""
+    if step.winner and step.winner not in cases:
+        return f"its stored winner {step.winner!r} is not a case"
+    stored = {case.name: (case.kind, case.type if case.kind == pb.STEP_KIND_SIGNAL else "") for case in step.cases}
+    if step.state == pb.STEP_STATE_RUNNING and stored != {name: _identity(case) for name, case in cases.items()}:
+        return f"it is waiting with other cases: {', '.join(stored)}"
+    return ""
+
+
+def _identity(case: object) -> tuple[pb.StepKind, str]:
+    if isinstance(case, OnSignal):
+        return pb.STEP_KIND_SIGNAL, case.signal
+    return pb.STEP_KIND_SLEEP if isinstance(case, After) else pb.STEP_KIND_CALL, ""
 
 
 def value_type(case: object) -> Any:

@@ -62,7 +62,7 @@ class AsyncRunner:
     @overload
     async def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     async def run(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        return await self._runtime.run(name, function, args, kwargs, self._options)
+        return await self._runtime.perform(self._runtime.run, name, function, args, kwargs, self._options)
 
 
 @suggest_names
@@ -79,9 +79,13 @@ class Steps:
         return result
 
     def options(self, **options: Unpack[RunOptions]) -> Runner:
-        """Gives `run` its own retries and timeout, which apply before the handler sees an error."""
+        """Gives `run` its own retries, timeout and cost. With `max_attempts=1`, the function starts at most once."""
         check_names(options, RunOptions.__annotations__, "a step")
         return Runner(self._runtime, options)
+
+    def patched(self, name: str) -> bool:
+        """Guards a change of the code. False only if the task has passed this point without the change."""
+        return block_on(self._runtime.patched(name))
 
     def select(self, name: str, cases: Cases) -> Selected:
         """Waits for the first of several signals, sleeps and children, and cancels the others.
@@ -173,24 +177,27 @@ class AsyncSteps:
     async def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     async def run(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Calls the function on the event loop, and awaits its result if that is awaitable."""
-        return await self._runtime.run(name, function, args, kwargs)
+        return await self._runtime.perform(self._runtime.run, name, function, args, kwargs)
 
     def options(self, **options: Unpack[RunOptions]) -> AsyncRunner:
         check_names(options, RunOptions.__annotations__, "a step")
         return AsyncRunner(self._runtime, options)
 
+    async def patched(self, name: str) -> bool:
+        return await self._runtime.perform(self._runtime.patched, name)
+
     async def select(self, name: str, cases: Cases) -> Selected:
-        return await self._runtime.select(name, cases)
+        return await self._runtime.perform(self._runtime.select, name, cases)
 
     @overload
     async def defer(self, name: str, task: Task[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
     @overload
     async def defer(self, name: str, task: NewTask[Any], /) -> None: ...
     async def defer(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> None:
-        await self._runtime.defer(name, task, args, kwargs)
+        await self._runtime.perform(self._runtime.defer, name, task, args, kwargs)
 
     async def sleep(self, name: str, duration: Seconds) -> None:
-        await self._runtime.sleep(name, duration)
+        await self._runtime.perform(self._runtime.sleep, name, duration)
 
     @overload
     async def wait_for_signal(self, name: str, *, signal: str | None = ..., type: type[T]) -> Signal[T]: ...
@@ -207,14 +214,14 @@ class AsyncSteps:
     async def wait_for_signal(
         self, name: str, *, signal: str | None = None, timeout: Seconds | None = None, type: Any = Any
     ) -> Signal[Any] | None:
-        return await self._runtime.wait_for_signal(name, signal, timeout, type)
+        return await self._runtime.perform(self._runtime.wait_for_signal, name, signal, timeout, type)
 
     @overload
     async def call(self, name: str, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     @overload
     async def call(self, name: str, task: NewTask[R], /) -> R: ...
-    async def call(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> Any:
-        return await self._runtime.call(name, task, args, kwargs)
+    def call(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> Any:
+        return self._runtime.expect_await(name, lambda: self._runtime.call(name, task, args, kwargs))
 
     @overload
     async def map(self, name: str, task: Task[Concatenate[T, ...], R], items: _Items[T]) -> AsyncMapResults[R]: ...
@@ -232,8 +239,9 @@ class AsyncSteps:
         max_failures: int = ...,
         type: Any = ...,
     ) -> AsyncMapResults[Any]: ...
-    async def map(
-        self, name: str, task: Any, items: _Items[Any], *, max_failures: int = 0, type: Any = Any
-    ) -> AsyncMapResults[Any]:
-        step = await self._runtime.map(name, child_factory(task, self._queue, type), items, max_failures)
-        return AsyncMapResults(self._runtime, step, _result_type(task, type))
+    def map(self, name: str, task: Any, items: _Items[Any], *, max_failures: int = 0, type: Any = Any) -> Any:
+        async def fan_out() -> AsyncMapResults[Any]:
+            step = await self._runtime.map(name, child_factory(task, self._queue, type), items, max_failures)
+            return AsyncMapResults(self._runtime, step, _result_type(task, type))
+
+        return self._runtime.expect_await(name, fan_out)

@@ -1,4 +1,4 @@
-"""Runs a scheduler without a thread of its own: on the handler's event loop, or else on the library's timer thread."""
+"""Runs a scheduler whenever its handler is blocked, without a thread of its own."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from collections.abc import Callable
 from penstock import _timer
 from penstock._clock import monotonic
 from penstock._context import Context
+from penstock._loop import running_loop
+from penstock._workflows import loop_hooks
 
-# How many turns the handler's callbacks get on a loop that other handlers keep busy.
-_TURNS_MAX = 32
-# After this time a loop counts as blocked, perhaps by waiting for a thread that is in a step.
-_LOOP_PATIENCE = 0.5
+# A task that only ever yields to the loop holds up the others for this many turns.
+_TURNS_MAX = 1_000
 
 
 class Ticker:
@@ -26,47 +26,56 @@ class Ticker:
         self._tick = tick
         self._context = context
         self._due = math.inf
-        self._turns: int | None = None
-        self.serves_threads = False
-
-    @property
-    def _loop(self) -> asyncio.AbstractEventLoop | None:
-        root = self._context._root
-        return root.get_loop() if isinstance(root, asyncio.Task) else None
+        self._is_pending = False
+        self._is_stirred = False
 
     def request(self, delay: float = 0) -> None:
         """Calls `tick` under the lock after at most this many seconds. The caller holds the lock."""
-        if self._loop is not None and delay <= 0:
-            if self._turns is None:
-                with contextlib.suppress(RuntimeError):  # the loop has been closed, with the handler on it
-                    soon = self._loop.call_soon if self._on_loop() else self._loop.call_soon_threadsafe
-                    soon(self._turn, self._loop, context=contextvars.Context())
-            self._turns = _TURNS_MAX
-            if not self.serves_threads:
-                return
-            delay = _LOOP_PATIENCE
-        if (due := monotonic() + delay) < self._due:
-            self._due = due
-            ring = weakref.WeakMethod(self._ring)  # a timer must not keep a finished run in memory
-            _timer.call_at(due, lambda: method(due) if (method := ring()) else None)
+        if delay > 0:
+            if (due := monotonic() + delay) < self._due:
+                self._due = due
+                ring = weakref.WeakMethod(self._ring)  # a timer must not keep a finished run in memory
+                _timer.call_at(due, lambda: method(due) if (method := ring()) else None)
+            return
+        self._is_stirred = True
+        if self._is_pending:
+            return
+        if not isinstance(root := self._context._root, asyncio.Task):
+            self._tick_now()
+            return
+        loop = root.get_loop()
+        with contextlib.suppress(RuntimeError):  # the loop has been closed, with the handler on it
+            soon = loop.call_soon if running_loop() is loop else loop.call_soon_threadsafe
+            soon(self._turn, loop, 0, context=contextvars.Context())
+            self._is_pending = True
 
-    def _on_loop(self) -> bool:
-        return asyncio._get_running_loop() is self._loop
+    def _tick_now(self) -> None:
+        try:
+            self._is_pending = True
+            while self._is_stirred:
+                self._is_stirred = False
+                self._tick()
+        finally:
+            self._is_pending = False
 
     def _ring(self, due: float) -> None:
         with self._lock:
             if due == self._due:
                 self._due = math.inf
-                if self._loop is None or (self.serves_threads and self._turns is not None):
-                    self._tick()
-                else:
-                    self.request()
+                self.request()
 
-    def _turn(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _stir(self) -> None:
+        self._is_stirred = True
+
+    def _turn(self, loop: asyncio.AbstractEventLoop, turns: int) -> None:
+        """All tasks of the handler are blocked once a whole turn of the loop has scheduled nothing for them."""
         with self._lock:
-            if self._turns and getattr(loop, "_ready", True):
-                self._turns -= 1
-                loop.call_soon(self._turn, loop)
+            if turns == 0:
+                loop_hooks.listen(loop, self._context, self._stir)
+            if self._is_stirred and turns < _TURNS_MAX:
+                self._is_stirred = False
+                loop.call_soon(self._turn, loop, turns + 1)
             else:
-                self._turns, self._due = None, math.inf
+                loop_hooks.stop_listening(loop, self._context)
+                self._is_pending = False
                 self._tick()

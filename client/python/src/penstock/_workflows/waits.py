@@ -3,32 +3,25 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
 from typing import NamedTuple
 
-from penstock._workflows.branches import Branch
+from penstock._workflows.branches import Survey
 from penstock._workflows.call import Call
-from penstock._workflows.survey import Survey
 
-# How long a handler keeps its slot for a native timeout, or for I/O in a branch that it awaits.
-_NATIVE_WAIT_MAX = 10.0
-# The same for a branch that it does not await, and for a message of unknown origin.
+# How long a handler keeps its slot for a task that it awaits outside steps.
+_AWAITED_MAX = 10.0
+# The same for background work, and for a task that probably waits only for other tasks.
 _DOUBT = 2.0
+# The share of either time that a mere doubt gets while other tasks need the slot.
+_SHARE_UNDER_LOAD = 0.2
 
-_TIMEOUT_WARNING = (
-    "native-timer",
-    f"a native timeout around a waiting step is ignored after {_NATIVE_WAIT_MAX:g} s, because it does not outlast a "
-    "suspension; use step.select with penstock.After",
+NATIVE_TIMEOUT = (
+    "a native timeout, such as asyncio.timeout, wait_for or wait(timeout=...), is around this wait, and would not "
+    "survive a suspension; use step.select(name, {..., 'late': penstock.After(seconds)}) or the step's own timeout"
 )
-_BUSY_WARNING = (
-    "busy-branch",
-    "suspending although a branch is busy outside a step, so that branch starts again only when the task wakes; move "
-    "its I/O into step.run, and replace its timers with step.sleep",
-)
-_POOL_WARNING = (
-    "abandoned-wait",
-    "leaving a thread pool waits for a signal that has lost a race or timed out; use step.select, or "
-    "pool.shutdown(wait=False) instead of `with`",
+BUSY_BRANCH = (
+    "the handler cannot be suspended on this step, because it also awaits a timer or I/O outside steps; move I/O into "
+    "step.run or step.map, and replace timers with step.sleep or step.select"
 )
 
 
@@ -37,50 +30,28 @@ class Usage(NamedTuple):
     """Those that are certainly in use come first."""
     patience: float
     """For how many seconds without progress the handler keeps running."""
-    warning: tuple[str, str] | None = None
-    """What a suspension after that time loses."""
+    is_refused: bool = False
+    """Whether it must not be suspended after that time either."""
+
+    @property
+    def is_doubt(self) -> bool:
+        return self.patience < math.inf and not self.is_refused
 
 
-class Waits:
-    def __init__(self) -> None:
-        self._once_awaited: set[Branch] = set()
-
-    def note(self, survey: Survey) -> None:
-        self._once_awaited |= set(filter(survey.has_awaiter, survey.awaiters.keys() - self._once_awaited))
-
-    def has_awaited(self, call: Call | None) -> bool:
-        return call is not None and call.branch in self._once_awaited
-
-    def has_lost(self, branch: Branch, survey: Survey) -> bool:
-        """Whether the handler has stopped awaiting the branch, as after a race."""
-        return any(self._was_dropped(each, survey) and each not in survey.awaited for each in survey.lineage(branch))
-
-    def _was_dropped(self, branch: Branch, survey: Survey) -> bool:
-        return branch in self._once_awaited and not survey.has_awaiter(branch)
-
-    def usage(self, waiting: Iterable[Call], survey: Survey) -> Usage:
-        self.note(survey)
-        used: list[Call] = []
-        background: list[Call] = []
-        lost: list[Call] = []
-        for call in waiting:
-            if call.branch in survey.awaited:
-                used.append(call)
-            else:
-                (lost if self.has_lost(call.branch, survey) else background).append(call)
-        # Any branch may be the one that sends the message, or that occupies the pool.
-        unclear = bool(survey.in_state("message") & survey.awaited) or (survey.has_queued and not used)
-        calls = used + background + [call for call in lost if unclear or not call.takes_signal]
-        busy = survey.busy()
-        if not used and not (unclear and background and not busy & survey.awaited):
-            return Usage(calls, math.inf)
-        timeouts = survey.native_timeouts()
-        if timeouts and min(timeouts) <= _NATIVE_WAIT_MAX:
-            return Usage(calls, _NATIVE_WAIT_MAX + _DOUBT, _TIMEOUT_WARNING)
-        if busy & survey.awaited:
-            return Usage(calls, _NATIVE_WAIT_MAX, _BUSY_WARNING)
-        if not all(self.has_lost(branch, survey) for branch in busy):
-            return Usage(calls, _DOUBT if used else _NATIVE_WAIT_MAX, _BUSY_WARNING)
-        if used and all(call.takes_signal and self._was_dropped(call.branch, survey) for call in used):
-            return Usage(calls, 0, _POOL_WARNING)
-        return Usage(calls, 0 if used else _DOUBT, _TIMEOUT_WARNING if timeouts else None)
+def usage(waiting: list[Call], survey: Survey, in_step: set[object], *, is_spare: bool) -> Usage:
+    """`is_spare`: no other task needs the handler's slot."""
+    if not survey.awaited:  # the handler runs on a thread
+        return Usage(waiting, 0 if waiting else math.inf)
+    # Any task may be the one that feeds the queue or releases the lock.
+    is_opaque = not survey.opaque.isdisjoint(survey.awaited)
+    used = [call for call in waiting if call.branch in survey.awaited]
+    background = [call for call in waiting if call.branch not in survey.awaited and call.branch not in survey.lost]
+    lost = [call for call in waiting if call.branch in survey.lost and (is_opaque or not call.takes_signal)]
+    calls = used + background + lost
+    if not survey.busy.isdisjoint(survey.awaited):
+        return Usage(calls, _AWAITED_MAX, is_refused=True) if used else Usage(calls, math.inf)
+    if not used and not background:
+        return Usage(calls, math.inf)
+    in_doubt = (survey.busy | survey.opaque | survey.unsure) - survey.lost - in_step
+    patience = _AWAITED_MAX if is_opaque else _DOUBT if in_doubt else 0
+    return Usage(calls, patience if is_spare else patience * _SHARE_UNDER_LOAD)

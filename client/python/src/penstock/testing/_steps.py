@@ -11,6 +11,7 @@ from penstock._proto import workflow_service_pb2 as pb
 from penstock.testing._output import RecordedOutput
 
 _MAX_ATTEMPTS = 20
+_STEPS_MAX = 1_000
 
 
 class NotModeled(NotImplementedError):
@@ -26,11 +27,13 @@ class MemorySteps:
     """The part of a `Reporter` that serves steps, output and cost reports."""
 
     limits = Limits()
+    draining = False
 
     def __init__(self, helper: str) -> None:
         self._helper = helper
         self._steps: dict[str, dict[str, pb.Step]] = defaultdict(dict)
-        self._histories: dict[str, pb.StepHistory] = defaultdict(pb.StepHistory)
+        self._histories: dict[str, pb.StepHistory] = defaultdict(lambda: pb.StepHistory(steps_left=_STEPS_MAX))
+        self._patches: dict[str, set[str]] = defaultdict(set)
         self.outputs: dict[str, RecordedOutput] = defaultdict(RecordedOutput)
 
     def write_output(self, run: Any, write: bytes) -> None:
@@ -60,29 +63,42 @@ class MemorySteps:
         for step in () if request.results_from else steps:
             if _runs_again(step):
                 step.state, step.sequence = pb.STEP_STATE_PENDING, 0
-        return pb.ReadStepsResponse(steps=steps, history=self._histories[request.task_id])
+            step.required = step.state != pb.STEP_STATE_PENDING
+        return pb.ReadStepsResponse(
+            steps=steps, history=self._histories[request.task_id], patches=self._patches[request.task_id]
+        )
+
+    def _first_step(self, task_id: str) -> str:
+        steps = self._steps.get(task_id, {}).values()
+        return next((step.name for step in steps if step.sequence and not _runs_again(step)), "")
 
     def _apply_step(self, request: pb.ApplyStepRequest) -> pb.ApplyStepResponse:
-        """The retries of a step have no backoff."""
+        """The retries and costs of a step cause no wait."""
         steps, history, run = self._steps[request.task_id], self._histories[request.task_id], request.run
+        self._patches[request.task_id].update(request.patches)
         for name in request.handled:
             steps[name].handled = True
         if request.HasField("poll"):  # no step ends by itself
             return pb.ApplyStepResponse(history=history)
+        known = steps.get(request.name, pb.Step())
         step = steps[request.name] = pb.Step(
             name=request.name,
             kind=pb.STEP_KIND_RUN,
             state=pb.STEP_STATE_PENDING,
             origin=request.origin,
-            attempts=run.attempt,
+            attempts=run.attempt if request.HasField("run") else known.attempts,
             result=run.result,
             error=run.error,
         )
+        history.steps_left = _STEPS_MAX - len(steps)
         if request.HasField("run") and not 0 < run.attempt < (run.retry_policy.max_attempts or _MAX_ATTEMPTS):
             history.last_sequence += 1
             step.sequence = history.last_sequence
             step.state = pb.STEP_STATE_FAILED if run.HasField("error") else pb.STEP_STATE_COMPLETED
         return pb.ApplyStepResponse(step=step, history=history)
+
+    def restart_timeout(self, run: Any, seconds: float) -> None:
+        """Nothing enforces run timeouts."""
 
     def attempts_reset(self, run: Any) -> None:
         run.attempt, run.is_workflow = 1, True

@@ -210,6 +210,7 @@ class Store(MemorySteps):
                 fencing_token=self._deliveries,
                 attempt=task.attempt,
                 has_steps=task.task_id in self._steps,
+                first_step=self._first_step(task.task_id),
                 max_attempts=task.max_attempts,
                 create_time=task.create_time,
                 spec=task.spec,
