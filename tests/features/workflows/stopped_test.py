@@ -139,7 +139,7 @@ class Stopped(StoppedCase):
         self.assertEqual(self.take("h").delivery["firstStep"], "charge")
 
     def test_a_pull_worker_can_stop_it(self) -> None:
-        task = self.waiting().end({"released": {}})
+        task = self.waiting().end({"released": {"interrupted": False}})
         delivery = self.call("Lease", queues=["q"], types=["h"], durableSteps=True)["deliveries"][0]
         self.assertEqual(delivery["firstStep"], "charge")
         self.call("Finish", queue="q", outcomes=[lease_of(delivery) | INVALID])

@@ -196,6 +196,7 @@ EnqueueCommand EnqueueOf(Ticket ticket, const v1::TaskSpec& spec) {
   task.unique_key = copy.unique_key().key();
   task.delay = copy.delay().seconds() * kSecond;
   task.life_timeout = copy.life_timeout().seconds() * kSecond;
+  task.run_timeout = copy.run_timeout().seconds() * kSecond;
   task.start_within = copy.start_within().seconds() * kSecond;
   return command;
 }
