@@ -1,7 +1,6 @@
 import { PenstockError } from '../errors';
 import { brand } from '../identity';
-import type { StopReason } from '../gen/messages';
-import type { TaskError } from '../task_types';
+import type { TaskError, WorkflowStop } from '../task_types';
 import { exceedsFollowUpLimit, isInstance, reportError } from '../worker/error_report';
 import { RejectError, Release, Snooze } from '../worker/outcomes';
 import type { TaskContext } from '../worker/task_context';
@@ -46,7 +45,7 @@ export class WorkflowStopped extends RejectError {
   override readonly name: string = 'WorkflowStopped';
 
   constructor(
-    readonly reason: StopReason,
+    readonly reason: WorkflowStop['reason'],
     readonly step: string,
     problem: string,
     options?: ErrorOptions,
