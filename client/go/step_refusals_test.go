@@ -45,6 +45,11 @@ func TestStepsThatCannotBeReplayedAreRefusedBeforeTheyStart(t *testing.T) {
 			_, err := penstock.Step(ctx, "outer", func(context.Context) (any, error) { return nil, s.step(ctx, "a", nil) })
 			return err
 		}},
+		"a deadline beyond the run timeout": {"Select with After", func(ctx context.Context, s *script) error {
+			ctx, cancel := context.WithTimeout(ctx, 48*time.Hour)
+			defer cancel()
+			return waitFor("a", "go")(ctx, s)
+		}},
 		"a deadline around a wait": {"Select with After", func(ctx context.Context, s *script) error {
 			ctx, cancel := context.WithTimeout(ctx, time.Minute)
 			defer cancel()

@@ -56,16 +56,16 @@ func beginStep(ctx context.Context, spec durable.Spec) (stepScope, error) {
 		return stepScope{}, err
 	}
 	journal := task.journal()
-	spec.HasDeadline = task.addsDeadline(ctx)
+	task.mu.Lock()
+	given := orDefault(task.ctx, ctx)
+	task.mu.Unlock()
+	spec.HasDeadline, spec.Cancellable = addsDeadline(ctx, given), ctx.Done() != nil && ctx.Done() != given.Done()
 	call, err := journal.Begin(ctx, spec)
 	return stepScope{call, task, journal}, err
 }
 
 // addsDeadline reports whether a context has a deadline that the handler's own does not have.
-func (t *Task) addsDeadline(ctx context.Context) bool {
-	t.mu.Lock()
-	given := orDefault(t.ctx, ctx)
-	t.mu.Unlock()
+func addsDeadline(ctx, given context.Context) bool {
 	for { // another branch may restart the run timeout meanwhile
 		own, _ := given.Deadline()
 		deadline, limited := ctx.Deadline()

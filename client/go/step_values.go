@@ -25,7 +25,8 @@ func decodeStored[T any](value *pb.StepValue) (T, error) {
 // decodeResult decodes the result of a body or a child, or stops the workflow.
 func decodeResult[T any](ctx context.Context, step string, value *pb.StepValue) (zero T, _ error) {
 	if needsUnavailable(value.GetContentType(), &zero) {
-		return zero, Reject(fmt.Errorf("a child of step %s completed, but %w", step, ErrResultUnavailable))
+		err := fmt.Errorf("a child of step %s completed, but %w", step, ErrResultUnavailable)
+		return zero, &decision{err: err, kind: reject, stop: pb.StopReason_STOP_REASON_INVALID_STEP, step: step}
 	}
 	result, err := decodeStored[T](value)
 	if err != nil {

@@ -27,6 +27,7 @@ type Spec struct {
 	Signal      string          // of a wait for one
 	Cases       []*pb.Step_Case // of a select; only signals have a type
 	HasDeadline bool            // the handler has put a timeout around the call
+	Cancellable bool            // the context can end before the handler's does
 }
 
 // A Call is one use of a step by the handler, from Begin to End. Only the calling goroutine may use it.
@@ -108,6 +109,9 @@ func (c *Call) check() error {
 		return j.refuse(c.Name, invalidName)
 	case c.HasDeadline && c.isWait() && !hasEnded(stored):
 		return j.refuse(c.Name, "a context deadline cannot limit a wait, because it does not survive a suspension; use Select with After, or SignalOptions.Timeout")
+	case c.Cancellable && c.branch == j.root && c.isWait() && c.Kind != pb.StepKind_STEP_KIND_MAP && !hasEnded(stored):
+		// context.WithTimeout sets no deadline if the run timeout is earlier.
+		return j.refuse(c.Name, "outside Parallel, a wait cannot use a context with its own timeout or cancellation; pass the handler's context, and use Select with After, or SignalOptions.Timeout")
 	case stored == nil:
 	case stored.Kind != c.Kind:
 		return j.mismatch(c.Name, "it was stored as a "+shape.EnumText(c.Kind.Descriptor(), stored.Kind.Number())+" step"+remedy)
