@@ -6,6 +6,7 @@ penstock_check(replay_trial COMMAND python3 ${here}/trial_test.py FILTER unittes
 function(penstock_replay_check language)
   penstock_check(replay_${language} COMMAND ${here}/run ${language} FULL --seeds 33 --every-point
     BUILDS programs LABELS reliability COST 15 ${ARGN})
+  penstock_check(replay_loop_cost_${language} COMMAND ${here}/run ${language} --loop-cost FULL_ONLY BUILDS programs COST 15 ${ARGN})
 endfunction()
 
 # These build in their library's directory.
@@ -13,6 +14,20 @@ penstock_replay_check(asyncio REQUIRES python-venv PROPERTIES RESOURCE_LOCK pyth
 penstock_replay_check(threads REQUIRES python-venv PROPERTIES RESOURCE_LOCK python)
 penstock_replay_check(typescript REQUIRES node>=20 npm PROPERTIES RESOURCE_LOCK typescript)
 penstock_replay_check(go REQUIRES go>=1.25 PROPERTIES RESOURCE_LOCK go)
+
+# The oldest and the newest supported versions, from conda-forge.
+function(penstock_replay_version_check language version)
+  penstock_check(replay_${language}_${version} COMMAND ${here}/run ${language}@${version} --seeds 15 --every-point FULL_ONLY
+    BUILDS programs COST 120 REQUIRES micromamba ${ARGN})
+endfunction()
+
+foreach(version 3.11 3.15)
+  penstock_replay_version_check(asyncio ${version} python-venv PROPERTIES RESOURCE_LOCK python)
+  penstock_replay_version_check(threads ${version} python-venv PROPERTIES RESOURCE_LOCK python)
+endforeach()
+foreach(version 20 26)
+  penstock_replay_version_check(typescript ${version} node>=20 npm PROPERTIES RESOURCE_LOCK typescript)
+endforeach()
 
 penstock_program(replay_interpreter SOURCES interpreters/interpreter.cc DEPENDS penstock_worker)
 target_include_directories(replay_interpreter SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

@@ -1,6 +1,5 @@
-"""Builds each interpreter with the previous release's library and with the current one."""
+"""Builds the previous release's interpreter with its library, and the current interpreter with the current library."""
 
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -23,8 +22,10 @@ def python(old: Path) -> Commands:
     _run(sys.executable, "-m", "venv", old / "env")
     _run(old / "env/bin/python", "-m", "pip", "install", "--quiet", old / "client/python")
     _run(ROOT / "client/python/check", "driver")
-    source = ROOT / INTERPRETERS / "interpreter.py"
-    return Commands([old / "env/bin/python", source], [ROOT / "client/python/build/env/bin/python", source])
+    source = INTERPRETERS / "interpreter.py"
+    return Commands(
+        [old / "env/bin/python", old / source], [ROOT / "client/python/build/env/bin/python", ROOT / source]
+    )
 
 
 def typescript(old: Path) -> Commands:
@@ -54,9 +55,7 @@ def cpp(old: Path) -> Commands:
 
 
 def _extract(old: Path, interpreter: str, *paths: str) -> None:
-    extract(PREVIOUS_RELEASE, old, "CMakeLists.txt", "LICENSE", "proto", *paths)
-    (old / INTERPRETERS).mkdir(parents=True)
-    shutil.copy(ROOT / INTERPRETERS / interpreter, old / INTERPRETERS)
+    extract(PREVIOUS_RELEASE, old, "CMakeLists.txt", "LICENSE", "proto", str(INTERPRETERS / interpreter), *paths)
 
 
 def _run(*command: str | Path) -> None:

@@ -3,10 +3,9 @@
 import http.client
 import json
 import os
-import select
 import subprocess
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -55,13 +54,17 @@ class Broker:
 
 
 class Interpreter:
-    def __init__(self, directory: Path, command: Command, endpoint: str, verbose: bool = False) -> None:
+    def __init__(
+        self, directory: Path, command: Command, endpoint: str, verbose: bool = False, release: str = ""
+    ) -> None:
         self.command = command
         self._log = directory / "interpreter.log"
         self._verbose = verbose
-        self.start(endpoint)
+        self.start(endpoint, release)
 
-    def start(self, endpoint: str) -> None:
+    def start(self, endpoint: str, release: str = "") -> None:
+        self.release = release
+        self.exited = self._draining = False
         self._partial_line = b""
         with self._log.open("ab") as log:
             self._process = subprocess.Popen(
@@ -70,7 +73,7 @@ class Interpreter:
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=None if self._verbose else log,
-                env={**os.environ, "PENSTOCK_ENDPOINT": endpoint},
+                env={**os.environ, "PENSTOCK_ENDPOINT": endpoint, "PENSTOCK_RELEASE": release},
             )
 
     def close(self) -> None:
@@ -78,12 +81,28 @@ class Interpreter:
         with self._process:
             self._process.kill()
 
-    def receive(self, seconds: float) -> list[Json]:
+    def sibling(self, endpoint: str, release: str) -> "Interpreter":
+        return Interpreter(self._log.parent, self.command, endpoint, self._verbose, release)
+
+    def drain(self) -> None:
+        self._draining = True
+        self._process.terminate()
+
+    def cpu_seconds(self) -> float:
+        fields = Path(f"/proc/{self._process.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def fileno(self) -> int:
         assert self._process.stdout
-        if not select.select([self._process.stdout], [], [], max(0, seconds))[0]:
-            return []
-        data = self._process.stdout.read(1 << 16)
-        assert data, f"the interpreter exited:\n{self._log.read_text(errors='replace')[-4000:]}"
+        return self._process.stdout.fileno()
+
+    def receive(self) -> list[Json]:
+        """Blocks until the process writes or exits."""
+        if not (data := os.read(self.fileno(), 1 << 16)):
+            self.exited, code = True, self._process.wait(LIMIT)
+            log = self._log.read_text(errors="replace")[-4000:]
+            assert self._draining, f"the interpreter exited with code {code}:\n{log}"
+            assert code == 0, f"the drained interpreter exited with code {code}:\n{log}"
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         if self._verbose:
             for line in lines:
@@ -94,4 +113,6 @@ class Interpreter:
         assert self._process.stdin
         if self._verbose:
             print(">", json.dumps(response)[:160], flush=True)
-        self._process.stdin.write(json.dumps(response).encode() + b"\n")
+        # `receive` reports an unexpected exit.
+        with suppress(BrokenPipeError):
+            self._process.stdin.write(json.dumps(response).encode() + b"\n")

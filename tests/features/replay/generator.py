@@ -5,11 +5,12 @@ import random
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from programs import CHILD, LAST_STEP, STYLES, Block, Node
+from programs import CHILD, INTERRUPTED, LAST_STEP, STYLES, TIMEOUT, Block, Node
 
 LABELS = ("Declined:402", "Declined:404", "Unavailable:402", "Unavailable:503")
 ALWAYS = 1000
 HOUR_MS = 3_600_000
+SHORT_TIMEOUT_MS = 30
 MAX_DEPTH = 3
 # Once a program has this many steps, the generator only closes its open blocks.
 TARGET_STEPS = 7
@@ -34,12 +35,13 @@ class _Context:
     caught: tuple[str, ...] = ()
 
 
-def generate(seed: int, concurrency: Concurrency) -> Block:
-    return _Generator(seed, concurrency).program()
+def generate(seed: int, concurrency: Concurrency, basic: bool = False) -> Block:
+    """A `basic` program has only the nodes that the interpreters of the previous release know."""
+    return _Generator(seed, concurrency, basic).program()
 
 
 class _Generator:
-    def __init__(self, seed: int, concurrency: Concurrency) -> None:
+    def __init__(self, seed: int, concurrency: Concurrency, basic: bool) -> None:
         self.native = concurrency == Concurrency.NATIVE
         self.random = random.Random(seed)
         self.steps = 0
@@ -50,6 +52,8 @@ class _Generator:
             self.constructs += [self.parallel] * (1 if self.native else 2)
         if self.native:
             self.constructs += [self.completed, self.race, self.timeout]
+        if not basic:
+            self.constructs += [self.fan_out, self.step_timeout, self.single_attempt, self.patched]
         # A few consecutive seeds cover every construct.
         self.first = self.constructs[seed % len(self.constructs)]
 
@@ -182,3 +186,31 @@ class _Generator:
             op, label = self.random.choice((("call", CHILD), ("run", LABELS[0])))
             block.append(self.named(op, fails=ALWAYS, label=label))
         return block
+
+    def fan_out(self, context: _Context) -> Block:
+        node = self.named("map", items=self.random.sample("abcd", self.random.choice((0, 1, 2, 2, 3, 3))))
+        if self.chance(0.5 if CHILD in context.caught else 0 if context.contained else 0.1):
+            node.update(fails=ALWAYS, label=CHILD)
+        return [node]
+
+    def catching(self, label: str, node: Node, context: _Context) -> Block:
+        rethrow = not context.contained and self.chance(0.2)
+        catch = self.block(replace(context, in_try=True))
+        return [{"op": "try", "body": [node], "labels": [label], "catch": catch, "rethrow": rethrow, "finally": []}]
+
+    def step_timeout(self, context: _Context) -> Block:
+        if self.chance(0.15):
+            return [{**self.step(context, "run"), "timeout": HOUR_MS}]
+        node = self.named("run", timeout=SHORT_TIMEOUT_MS, fails=self.random.choice((1, ALWAYS)), label=TIMEOUT)
+        if self.chance(0.4):
+            node.update(attempts=2, ms=1)
+        return self.catching(TIMEOUT, node, context)
+
+    def single_attempt(self, context: _Context) -> Block:
+        node = self.named("run", attempts=1, ms=1)
+        if not context.contained and self.chance(0.15):
+            node.update(fails=1, label=self.random.choice(LABELS))
+        return self.catching(INTERRUPTED, node, context) if context.contained or self.chance(0.7) else [node]
+
+    def patched(self, context: _Context) -> Block:
+        return [{**self.named("patched", then=self.block(context)), "else": [self.named("run")]}]

@@ -25,7 +25,12 @@ class History:
     unread: list[str] = field(default_factory=list)
     # The number of attempts that an `interrupt` node failed.
     retries: int = 0
-    # "completed", or the reason why the task is dead. Empty if it did not end.
+    crashed: bool = False
+    drained: bool = False
+    cancel_requested: bool = False
+    # Violations that need no search, such as a run on the wrong release.
+    faults: list[str] = field(default_factory=list)
+    # "completed", "cancelled", "stopped", or the reason why the task is dead. Empty if it did not end.
     ending: str = ""
-    # The task's result, or the message of its last error.
+    # The task's result, or the message of its last error or its stop.
     output: str = ""

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from history import Effect, History
-from programs import CHILD, RESUME, TASK_ATTEMPTS, Block, Node, Position
+from programs import CHILD, INTERRUPTED, RESUME, TASK_ATTEMPTS, TIMEOUT, Block, Node, Position, effect_names, walk
 
 # A position that a run passed, and the scope at that time.
 Point = tuple[Position, str]
@@ -25,6 +25,7 @@ class _Error:
 
 # Ends a branch for which the handler no longer waits.
 _ABANDONED = _Error("abandoned")
+_CANCELLED = _Error("cancelled", endings=("cancelled",))
 
 
 @dataclass(frozen=True)
@@ -47,6 +48,8 @@ class _Context:
     caught: tuple[str, ...] = ()
     concurrent: bool = False
     abandoned: bool = False
+    # A native timer may have cancelled the step's body.
+    timed: bool = False
 
     def enter(self, *keys: str | int) -> "_Context":
         return replace(self, position=(*self.position, *keys))
@@ -57,12 +60,19 @@ class _Context:
 
 def check(program: Block, history: History) -> tuple[Point, ...]:
     """Returns the points of a run that explains the history, or raises Violation."""
+    if history.faults:
+        raise Violation(history.faults[0])
     if not history.ending:
         raise Violation("the task hangs")
+    if history.ending == "stopped":
+        raise Violation(f"the workflow stopped: {history.output}")
     search = _Search(history)
+    single = {node["name"] for node in walk(program) if node.get("attempts") == 1}
     for name, effects in search.effects.items():
         if len(traces := {effect.trace for effect in effects}) > 1:
             raise Violation(f"{name} ran after different histories: {sorted(traces)}")
+        if len(effects) > 1 and name.partition(".")[0] in single:
+            raise Violation(f"{name} has one attempt, but ran {len(effects)} times")
     for state in search.block(program, _State(), _Context()):
         problem = search.wrong_ending(state) or search.wrong_effects(state) or search.wrong_signals(state)
         if not problem:
@@ -80,7 +90,9 @@ class _Search:
         for effect in history.effects:
             self.effects[effect.step].append(effect)
         # An upper bound, since a caught error fails no attempt.
-        self.failed_attempts = history.retries + sum(effect.label not in ("", CHILD) for effect in history.effects)
+        failures = sum(effect.label not in ("", CHILD, TIMEOUT) for effect in history.effects)
+        self.failed_attempts = history.retries + failures
+        self.cancelled = history.cancel_requested and history.ending == "cancelled"
         self.closest = (-1, "")
 
     def reject(self, state: _State, problem: str) -> None:
@@ -95,6 +107,11 @@ class _Search:
             return
         here = context.enter(index)
         state = replace(state, points=(*state.points, (here.position, context.scope)))
+        if self.cancelled:
+            # The run can end before or during any step.
+            steps = [step for node in block[index : index + 1] for step in node.get("steps", [node])]
+            for after in self.losers([step for step in steps if step["op"] != "defer"], state, here, state.trace):
+                yield replace(after, error=_CANCELLED)
         if index == len(block):
             yield state
             return
@@ -109,6 +126,8 @@ class _Search:
             case "if":
                 side = "then" if node["contains"] in state.trace else "else"
                 return self.block(node[side], state, context.enter(side))
+            case "patched":
+                return self.patched(node, state, context)
             case "loop":
                 return self.loop(node, state, context, 0)
             case "try":
@@ -124,7 +143,7 @@ class _Search:
     def step(self, node: Node, state: _State, context: _Context, trace: str) -> Iterator[_State]:
         """`trace` is the one with which the step started."""
         name = node["name"] + context.scope
-        state = replace(state, started=state.started | {name})
+        state = replace(state, started=state.started | {name, *effect_names(node, context.scope)})
         match node["op"]:
             case "sleep" | "timer":
                 yield state.append(name, "")
@@ -132,7 +151,12 @@ class _Search:
                 yield replace(state, deferred=(*state.deferred, (name, trace))).append(name, "")
             case "signal":
                 yield from self.signal(node, name, state, trace)
+            case "map":
+                yield from self.fan_out(node, state, context, trace)
+            case _ if node.get("label") == TIMEOUT:
+                yield from self.slow_execution(node, name, state, context, trace)
             case _:
+                yield from self.interruption(node, state, context, trace)
                 yield from self.execution(node, name, state, context, trace)
 
     def signal(self, node: Node, name: str, state: _State, trace: str) -> Iterator[_State]:
@@ -164,6 +188,40 @@ class _Search:
                 ending = "rejected" if "attempts" in node else "attempts_used_up"
                 yield replace(state, error=_Error(effect.label, effect.value, (ending,)))
 
+    def interruption(self, node: Node, state: _State, context: _Context, trace: str) -> Iterator[_State]:
+        """A step with one attempt fails if its run ends before it is stored."""
+        if node.get("attempts") == 1 and (self.history.crashed or (context.concurrent and self.failed_attempts)):
+            for after in self.losers([node], state, context, trace):
+                yield replace(after, error=_Error(INTERRUPTED, endings=("rejected",)))
+
+    def slow_execution(self, node: Node, name: str, state: _State, context: _Context, trace: str) -> Iterator[_State]:
+        """On a busy machine, a short timeout can expire before the body asks, or after the late response."""
+        effects = self.effects.get(name, [])
+        if effects and (problem := self.wrong_start(name, trace) or self.wrong_repeats(node, name, context)):
+            self.reject(state, problem)
+            return
+        yield replace(state, error=_Error(TIMEOUT, endings=("rejected",)))
+        yield from (state.append(name, effect.value) for effect in effects)
+
+    def fan_out(self, node: Node, state: _State, context: _Context, trace: str) -> Iterator[_State]:
+        names = effect_names(node, context.scope)
+        failed = any(effect.label for name in names for effect in self.effects.get(name, []))
+        # A failure cancels the other children, perhaps before they start.
+        for name in (name for name in names if not failed or name in self.effects):
+            if problem := self.wrong_start(name, trace) or self.wrong_repeats(node, name, context):
+                self.reject(state, problem)
+                return
+        if failed:
+            yield replace(state, error=_Error(CHILD, endings=("child_failed",)))
+        else:
+            pairs = (f"{item}:{self.effects[name][-1].value}," for item, name in zip(node["items"], names, strict=True))
+            yield state.append(node["name"] + context.scope, "".join(pairs))
+
+    def patched(self, node: Node, state: _State, context: _Context) -> Iterator[_State]:
+        """Only a task that started before the patch can take the old path."""
+        for side in ("then", "else") if node.get("deployed") else ("then",):
+            yield from self.block(node[side], state, context.enter(side))
+
     def loop(self, node: Node, state: _State, context: _Context, index: int) -> Iterator[_State]:
         if index == node["times"]:
             yield state
@@ -176,7 +234,7 @@ class _Search:
         for tried in self.block(node["body"], state, guarded):
             handled = iter([tried])
             if (error := tried.error) and error.label in node["labels"]:
-                caught = tried.append("caught", CHILD if error.label == CHILD else f"{error.label}:{error.message}")
+                caught = tried.append("caught", f"{error.label}:{error.message}" if error.message else error.label)
                 caught = caught if node["rethrow"] else replace(caught, error=None)
                 handled = self.cleanup(node["catch"], caught, context.enter("catch"))
             for after in handled:
@@ -184,6 +242,9 @@ class _Search:
 
     def cleanup(self, block: Block, state: _State, context: _Context) -> Iterator[_State]:
         """Executes the block, and raises the state's error again. A step in the block makes that error final."""
+        if state.error == _CANCELLED:
+            yield state
+            return
         for after in self.block(block, replace(state, error=None), context):
             error = state.error
             if error and error.label != CHILD and after.started != state.started:
@@ -219,6 +280,7 @@ class _Search:
                 yield replace(after, error=error), [other for other in steps if other is not step]
 
     def race(self, steps: Block, state: _State, context: _Context) -> Iterator[_State]:
+        context = replace(context, timed=steps[-1]["op"] == "timer")
         for after, others in self.first(steps, state, context, state.trace):
             yield from self.losers(others, after, context, state.trace)
 
@@ -232,7 +294,7 @@ class _Search:
 
     def losers(self, steps: Block, state: _State, context: _Context, trace: str) -> Iterator[_State]:
         """A step for which nobody waits may run or not, but takes no signal."""
-        names = {step.get("name", "") + context.scope for step in steps} & self.effects.keys()
+        names = {name for step in steps for name in effect_names(step, context.scope)} & self.effects.keys()
         for name in sorted(names):
             if problem := self.wrong_start(name, trace):
                 self.reject(state, problem)
@@ -254,10 +316,11 @@ class _Search:
             repeats = len(effects) - 1
         else:
             in_flight += self.failed_attempts if context.concurrent else 0
-            earlier = [effect.label for effect in effects[:-1]]
+            in_flight += self.history.drained and context.timed
+            earlier = [TIMEOUT if node.get("label") == TIMEOUT else effect.label for effect in effects[:-1]]
             limited = sum(bool(label) and ("attempts" in node or label in context.caught) for label in earlier)
             # An attempt can also be interrupted between a failure and the step that handles it.
-            allowed = node["attempts"] - 1 if "attempts" in node else self.history.retries
+            allowed = node["attempts"] - 1 if "attempts" in node else self.history.retries + self.history.drained
             repeats = earlier.count("") + max(0, limited - allowed)
         return f"{name} ran {len(effects)} times" if repeats > in_flight else None
 
@@ -287,6 +350,9 @@ class _Search:
         return None
 
     def wrong_signals(self, state: _State) -> str | None:
+        if self.cancelled:
+            # A cancellation discards the unread signals.
+            return None
         for name, values in self.history.signals.items():
             received = [value for value in values if value in state.received]
             unread = self.history.unread.count(name)

@@ -1,12 +1,15 @@
 """The oracle accepts correct histories, and rejects each after one change."""
 
+import random
+import re
 import unittest
 from dataclasses import replace
 
+import edits
 import oracle
 from generator import Concurrency, generate
 from history import Effect, History
-from programs import TASK_ATTEMPTS, walk
+from programs import RESUME, TASK_ATTEMPTS, walk
 
 DECLINED = "Declined:402"
 CAUGHT = f"caught={DECLINED}:no;"
@@ -136,6 +139,63 @@ class OracleTest(unittest.TestCase):
         self.rejects("deferred", dead("child_failed", failure, b))
         self.rejects("a ran 2 times", dead("child_failed", failure, b, a, a))
 
+    def test_a_map_pairs_each_item_with_its_result(self):
+        program = [{"op": "map", "name": "m", "items": ["a", "b"]}]
+        a, b = Effect("m.a", "", "a1"), Effect("m.b", "", "b1")
+        self.accepts(program, completed("m=a:a1,b:b1,;", b, a))
+        self.accepts(program, dead("child_failed", replace(b, label="Child")))
+        self.rejects("instead of returning", completed("m=a:b1,b:a1,;", a, b))
+        self.rejects("m.b did not run", completed("m=a:a1,;", a))
+        self.rejects("m.a ran 2 times", completed("m=a:a1,b:b1,;", a, a, b))
+        self.rejects("did not take", completed("m=a:a1,b:b1,;", a, b, Effect("m.z", "", "z1")))
+
+    def test_a_timeout_that_the_handler_has_acted_on_is_final(self):
+        program = saga(body=[run("ship", timeout=30, label="Timeout")], labels=["Timeout"])
+        late, refund = Effect("ship", "", "late", "Timeout"), Effect("refund", "caught=Timeout;", "1")
+        self.accepts(program, completed("caught=Timeout;refund=1;", late, refund))
+        self.accepts(program, completed("ship=late;", late))
+        self.rejects("instead of returning", completed("ship=late;", late, refund))
+        self.rejects("ship ran 2 times", completed("caught=Timeout;refund=1;", late, late, refund))
+
+    def test_a_step_with_one_attempt_starts_once_and_only_a_crash_interrupts_it(self):
+        program = saga(body=[run("ship", attempts=1)], labels=["Interrupted"])
+        ship, refund = Effect("ship", "", "1"), Effect("refund", "caught=Interrupted;", "1")
+        self.accepts(program, completed("caught=Interrupted;refund=1;", ship, refund, crashed=True))
+        self.accepts(program, completed("caught=Interrupted;refund=1;", refund, crashed=True))
+        self.rejects("instead of returning", completed("caught=Interrupted;refund=1;", ship, refund, drained=True))
+        self.rejects("has one attempt", completed("ship=1;", ship, replace(ship, after_crash=True), crashed=True))
+
+    def test_a_drain_repeats_no_step(self):
+        a = Effect("a", "", "1")
+        self.accepts([run("a")], completed("a=1;", a, drained=True))
+        self.rejects("a ran 2 times", completed("a=1;", a, a, drained=True))
+
+    def test_only_a_task_that_is_older_than_a_patch_takes_the_old_path(self):
+        patch = {"op": "patched", "name": "p", "then": [run("new")], "else": [run("old")]}
+        new, old = Effect("new", "", "1"), Effect("old", "", "1")
+        self.accepts([patch], completed("new=1;", new))
+        self.rejects("new did not run", completed("old=1;", old))
+        self.accepts([{**patch, "deployed": True}], completed("old=1;", old))
+        self.rejects("did not take", completed("new=1;", old, new))
+
+    def test_a_cancellation_ends_the_run_anywhere_and_runs_the_deferred_tasks(self):
+        program = [{"op": "defer", "name": "undo"}, *saga(**{"finally": [run("close")]})]
+        undo, ship = Effect("undo", "", "1"), Effect("ship", "undo=;", "1")
+
+        def cancelled(*effects):
+            return History(list(effects), ending="cancelled", cancel_requested=True)
+
+        self.accepts(program, cancelled())
+        self.accepts(program, cancelled(ship, undo))
+        self.rejects("deferred", cancelled(ship))
+        self.rejects("close ran after", cancelled(ship, Effect("close", "undo=;", "1"), undo))
+        self.rejects("close did not run", replace(cancelled(ship, undo), cancel_requested=False))
+
+    def test_a_stop_or_a_fault_that_the_runner_saw_is_a_violation(self):
+        self.accepts([], completed(""))
+        self.rejects("stopped: no", dead("stopped"))
+        self.rejects("wrong release", completed("", faults=["wrong release"]))
+
 
 class GeneratorTest(unittest.TestCase):
     def features(self):
@@ -149,7 +209,15 @@ class GeneratorTest(unittest.TestCase):
     def test_the_default_seeds_use_every_feature(self):
         steps = {"run", "sleep", "signal", "call", "defer", "timer", "select", "fails", "attempts", "releases"}
         control_flow = {"if", "loop", "try", "rethrow", "finally", "parallel", "completed", "race"}
+        steps |= {"map", "timeout", "patched"}
         self.assertEqual((steps | control_flow) - self.features(), set())
+
+    def test_a_few_seeds_get_every_edit(self):
+        resume = {"op": "signal", "name": RESUME, "signal": RESUME}
+        programs = {seed: [resume, *generate(seed, Concurrency.NONE)] for seed in range(1, 45)}
+        chosen = [(edits.choose(program, random.Random(seed)), program) for seed, program in programs.items()]
+        self.assertTrue(all(edit.program != program for edit, program in chosen))
+        self.assertEqual(len({re.sub(r" (resume|end|\w+\d).*", "", edit.description) for edit, _ in chosen}), 8)
 
 
 if __name__ == "__main__":

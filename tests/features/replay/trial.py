@@ -9,17 +9,21 @@ from dataclasses import dataclass
 from deployment import Broker, CallFailed, Json
 from history import Effect, History
 from oracle import Point
-from programs import CHILD, LAST_STEP, RESUME, STYLES, Block, insert, walk
+from programs import CHILD, LAST_STEP, RESUME, STYLES, TIMEOUT, Block, insert, walk
 
 # A response, and the seconds by which to delay it.
 Reply = tuple[float, Json]
 # A handler that needs more runs is in an endless loop.
 MAX_RUNS = 200
+LATE_RESPONSE_SECONDS = 0.15
+AT_EFFECTS = ("kill", "drain", "cancel")
+# These kinds insert a wait for the signal RESUME.
+AT_WAITS = ("suspend", "cancel-wait", "edit", "release")
 
 
 @dataclass(frozen=True)
 class Interruption:
-    """README.md describes the kinds. `number` counts effects for `kill`, and otherwise points."""
+    """README.md describes the kinds. `number` counts effects for the kinds in AT_EFFECTS, and otherwise points."""
 
     kind: str = "none"
     number: int = 0
@@ -28,6 +32,11 @@ class Interruption:
     @property
     def crashes(self) -> bool:
         return self.kind in ("kill", "crash") or (self.kind == "suspend" and self.number % 2 == 0)
+
+    @property
+    def setup(self) -> str:
+        """What the task's batch must do to its workers. Empty if any batch will do."""
+        return "crash" if self.crashes else self.kind if self.kind in ("drain", "release") else ""
 
     def __str__(self) -> str:
         return f"{self.kind}:{self.number}"
@@ -47,14 +56,16 @@ class Trial:
         self.history = History()
         self.interrupted = False
         self.awaits_crash = False
+        self.awaits_drain = False
+        # The crash came so late that the library may have refused the wait for it.
+        self.overdue = False
         self.runs = 0
         # Sent just before SIGKILL, which then races with the request that stores the step.
         self.last_words: list[Json] = []
-        if interruption.kind == "suspend":
+        if interruption.kind in AT_WAITS:
             self.program = insert(program, interruption.point[0], {"op": "signal", "name": RESUME, "signal": RESUME})
 
         self._broker = broker
-        self._crashed = False
         nodes = list(walk(program))
         self._steps = {node["name"]: node for node in nodes if "name" in node}
         self._unsent = [node["signal"] for node in nodes if node["op"] == "signal"]
@@ -67,7 +78,7 @@ class Trial:
         if request["ask"] == "effect":
             replies = self._on_effect(request)
         elif request["ask"] == "program":
-            replies = [(0, {"id": request["id"], "program": self._begin_run()})]
+            replies = [(0, {"id": request["id"], "program": self._begin_run(request)})]
         else:
             self.interrupted = True
             self.awaits_crash = self.interruption.crashes
@@ -76,16 +87,20 @@ class Trial:
         return [] if self.awaits_crash or self.runs > MAX_RUNS else replies
 
     def on_blocked(self) -> None:
-        if self.interruption.kind == "suspend" and self._waits_to_resume():
-            self.awaits_crash = not self.interrupted and self.interruption.crashes
-            self.interrupted = True
-            if not self.awaits_crash:
-                self._signal(RESUME, RESUME)
+        if self.interruption.kind in AT_WAITS and self._waits_to_resume():
+            self._on_wait()
         else:
             self._send_next_signal()
 
+    def on_stop(self, stop: Json) -> None:
+        self.history.ending, self.history.output = "stopped", stop["message"]
+
+    def on_drain(self) -> list[Reply]:
+        """Called when the worker has begun to drain."""
+        return []
+
     def on_crash(self) -> None:
-        self.awaits_crash, self._crashed = False, True
+        self.awaits_crash, self.history.crashed = False, True
         self.last_words.clear()
         self._held.clear()
 
@@ -94,14 +109,32 @@ class Trial:
         if task["state"] == "TASK_STATE_COMPLETED":
             self.history.output = json.loads(base64.b64decode(task["result"]))
         else:
-            self.history.output = task["attempts"][-1].get("error", {}).get("message", "")
+            self.history.output = task.get("attempts", [{}])[-1].get("error", {}).get("message", "")
             self._count_unread()
         self.history.ending = task.get("deadReason", task["state"]).split("_", 2)[2].lower()
+
+    def task(self) -> Json:
+        task: Json = self._broker.call("TaskService/GetTask", taskId=self.task_id)["task"]
+        return task
 
     def workflow(self) -> Json:
         return self._broker.call("WorkflowService/GetWorkflow", taskId=self.task_id)
 
-    def _begin_run(self) -> Block:
+    def category(self) -> str:
+        """Returns the name under which the summary counts the trial."""
+        return self.interruption.kind if self.interrupted else "none"
+
+    def describe(self) -> str:
+        return f"interrupted: {self.interrupted} {self.interruption.point}"
+
+    def _on_wait(self) -> None:
+        """Called while the task waits for RESUME."""
+        self.awaits_crash = not self.interrupted and self.interruption.crashes
+        self.interrupted = True
+        if not self.awaits_crash:
+            self._signal(RESUME, RESUME)
+
+    def _begin_run(self, request: Json) -> Block:
         self.runs += 1
         while self.runs == 1 and self._random.random() < 0.3:
             self._send_next_signal()
@@ -115,7 +148,8 @@ class Trial:
         node = self._steps[name.partition(".")[0]]
         count = 1 + sum(effect.step == name for effect in self.history.effects)
         label = node["label"] if count <= node.get("fails", 0) else ""
-        effect = Effect(name, request["trace"], f"{name}#{count}" if label else f"v{count}", label, self._crashed)
+        value = f"{name}#{count}" if label else f"{name.rpartition('.')[2] if 'items' in node else 'v'}{count}"
+        effect = Effect(name, request["trace"], value, label, self.history.crashed)
         response = {"id": request["id"], **_outcome(effect)}
         is_held = node["name"] in self._slow and name not in self._released
 
@@ -130,7 +164,8 @@ class Trial:
         elif self._random.random() < 0.35:
             self._send_next_signal()
 
-        replies = [(self._random.choice((0, 0, 0.002, 0.008, 0.02)), response)]
+        delay = LATE_RESPONSE_SECONDS if label == TIMEOUT else self._random.choice((0, 0, 0.002, 0.008, 0.02))
+        replies = [(delay, response)]
         if is_held:
             self._held.setdefault(name, []).extend(replies)
             return []
@@ -175,7 +210,7 @@ class Trial:
 
 
 def _outcome(effect: Effect) -> Json:
-    if not effect.label:
+    if effect.label in ("", TIMEOUT):
         return {"value": effect.value}
     error, code = ("Declined", "0") if effect.label == CHILD else effect.label.split(":")
     return {"error": error, "code": int(code), "message": effect.value}

@@ -9,6 +9,7 @@
 #include <mutex>
 #include <set>
 #include <stop_token>
+#include <thread>
 
 #include "worker/json_handler.h"
 
@@ -87,10 +88,13 @@ struct Steps {
   std::string trace;
 
   std::string Name(const Json& node) const { return Text(node, "name") + scope; }
-  Json Effect(const Json& node) const {
-    return {{"ask", "effect"}, {"task", task}, {"step", Name(node)}, {"trace", trace}};
+  std::string StoredName(const Json& node) const { return Text(node, node.contains("step") ? "step" : "name") + scope; }
+  Json Effect(const Json& node, const std::string& suffix = "") const {
+    return {{"ask", "effect"}, {"task", task}, {"step", Name(node) + suffix}, {"trace", trace}};
   }
-  penstock::NewTask Child(const Json& node) const { return {.type = "child", .payload = Effect(node).dump()}; }
+  penstock::NewTask Child(const Json& node, const std::string& suffix = "") const {
+    return {.type = "child", .payload = Effect(node, suffix).dump()};
+  }
 
   std::string Entry(TaskContext& context, const Json& node) const {
     if (Text(node, "op") == "select") return Select(context, node);
@@ -100,14 +104,15 @@ struct Steps {
   std::string Value(TaskContext& context, const Json& node) const {
     const std::string op = Text(node, "op");
     if (op == "run") return Run(context, node);
-    if (op == "call") return context.Call<Json>(Name(node), Child(node)).value().get<std::string>();
+    if (op == "map") return Map(context, node);
+    if (op == "call") return context.Call<Json>(StoredName(node), Child(node)).value().get<std::string>();
     if (op == "signal") {
       const absl::Duration timeout = node.contains("ms") ? Time(node) : absl::InfiniteDuration();
-      const auto value = context.WaitForSignal<Json>(Name(node), {Text(node, "signal"), timeout}).value();
+      const auto value = context.WaitForSignal<Json>(StoredName(node), {Text(node, "signal"), timeout}).value();
       return value.value_or("timeout").get<std::string>();
     }
-    if (op == "sleep") ThrowIfError(context.Sleep(Name(node), Time(node)));
-    if (op == "defer") ThrowIfError(context.Defer(Name(node), Child(node)));
+    if (op == "sleep") ThrowIfError(context.Sleep(StoredName(node), Time(node)));
+    if (op == "defer") ThrowIfError(context.Defer(StoredName(node), Child(node)));
     return "";
   }
 
@@ -119,11 +124,25 @@ struct Steps {
       if (Text(response, "error") == "Declined") throw Declined(code, Text(response, "message"));
       throw Unavailable(code, Text(response, "message"));
     };
-    if (node.contains("attempts")) {
-      return context.Step(Name(node), {.max_attempts = node.value("attempts", 0), .initial_backoff = Time(node)}, body)
-          .value();
+    if (node.contains("attempts") || node.contains("timeout")) {
+      penstock::StepRunOptions options{.max_attempts = node.value("attempts", 0), .initial_backoff = Time(node)};
+      if (node.contains("timeout")) options.timeout = absl::Milliseconds(node.at("timeout").get<int>());
+      return context.Step(StoredName(node), options, body).value();
     }
-    return context.Step(Name(node), [&] { return body(context.stop_token()); }).value();
+    return context.Step(StoredName(node), [&] { return body(context.stop_token()); }).value();
+  }
+
+  std::string Map(TaskContext& context, const Json& node) const {
+    const auto items = node.at("items").get<std::vector<std::string>>();
+    const auto make_child = [&](const std::string& item) { return Child(node, "." + item); };
+    const penstock::MapResults results = context.Map(StoredName(node), items, make_child).value();
+    std::string pairs;
+    size_t index = 0;
+    ThrowIfError(results.ForEach<Json>([&](const absl::StatusOr<Json>& result) {
+      if (result.ok() && index < items.size()) pairs += items[index++] + ":" + result->get<std::string>() + ",";
+      return result.status();
+    }));
+    return pairs;
   }
 
   std::string Select(TaskContext& context, const Json& node) const {
@@ -134,7 +153,7 @@ struct Steps {
       if (op == "signal") cases.push_back({Name(step), penstock::SelectCase::OnSignal{Text(step, "signal")}});
       if (op == "call") cases.push_back({Name(step), Child(step)});
     }
-    const penstock::SelectResult winner = context.Select(Name(node), cases).value();
+    const penstock::SelectResult winner = context.Select(StoredName(node), cases).value();
     return winner.case_name + "=" + (winner.value.data.empty() ? "" : winner.As<Json>().value().get<std::string>()) +
            ";";
   }
@@ -153,7 +172,9 @@ Labelled LabelOf(const std::exception_ptr& thrown) {
   } catch (const Unavailable& error) {
     return {"Unavailable:" + std::to_string(error.code), std::string(":") + error.what()};
   } catch (const absl::BadStatusOrAccess& access) {
-    return {penstock::ChildFailureOf(access.status()) ? "Child" : ""};
+    if (penstock::ChildFailureOf(access.status())) return {"Child"};
+    if (penstock::IsStepInterrupted(access.status())) return {"Interrupted"};
+    return {absl::IsDeadlineExceeded(access.status()) ? "Timeout" : ""};
   } catch (...) {
     return {};
   }
@@ -174,6 +195,10 @@ class Interpreter {
     const Steps steps{context_.id().ToString(), scope, trace_};
     if (op == "if") {
       Block(node.at(trace_.find(Text(node, "contains")) != std::string::npos ? "then" : "else"), scope);
+    } else if (op == "patched") {
+      Block(node.at(context_.Patched(steps.Name(node)).value() ? "then" : "else"), scope);
+    } else if (op == "forget") {
+      trace_.clear();
     } else if (op == "loop") {
       for (int i = 0; i < node.at("times").get<int>(); ++i) Block(node.at("body"), scope + "." + std::to_string(i));
     } else if (op == "try") {
@@ -249,7 +274,10 @@ int main() {
   penstock::Worker worker({.queues = {"replay"}, .concurrency = 256});
   penstock::RegisterJson(worker, "program", RunProgram);
   penstock::RegisterJson(worker, "child", RunChild);
-  ThrowIfError(worker.Start());
-  runner.ReadResponses();
-  std::_Exit(0);  // handlers may still wait for responses
+  const std::jthread reader([] {
+    runner.ReadResponses();
+    std::_Exit(0);  // handlers may still wait for responses
+  });
+  ThrowIfError(worker.Run());
+  std::_Exit(0);  // the reader is blocked
 }

@@ -20,10 +20,10 @@ import (
 )
 
 type node struct {
-	Op, Name, Signal, Contains, Scope       string
-	Attempts, Ms, Times                     int
+	Op, Name, Step, Signal, Contains, Scope string
+	Attempts, Ms, Timeout, Times            int
 	Rethrow                                 bool
-	Labels                                  []string
+	Labels, Items                           []string
 	Steps, Then, Else, Body, Catch, Finally []node
 	Branches                                [][]node
 }
@@ -66,6 +66,10 @@ func labelOf(err error) (label, detail string) {
 		return fmt.Sprint("Unavailable:", second.code), ":" + err.Error()
 	case errors.Is(err, penstock.ErrChildFailed):
 		return "Child", ""
+	case errors.Is(err, penstock.ErrStepInterrupted):
+		return "Interrupted", ""
+	case errors.Is(err, penstock.ErrStepTimeout):
+		return "Timeout", ""
 	}
 	return "", ""
 }
@@ -96,26 +100,30 @@ func effect(ctx context.Context, name, trace string) request {
 }
 
 func runStep(ctx context.Context, n node, scope, trace string) (entry string, err error) {
-	name, value := n.Name+scope, ""
+	name, stored, value := n.Name+scope, cmp.Or(n.Step, n.Name)+scope, ""
 	switch n.Op {
 	case "run":
-		value, err = penstock.Step(ctx, name, func(ctx context.Context) (string, error) {
+		value, err = penstock.Step(ctx, stored, func(ctx context.Context) (string, error) {
 			got, err := ask(ctx, effect(ctx, name, trace))
 			return got.Value, err
-		},
-			penstock.RunOptions{MaxAttempts: n.Attempts, Retry: penstock.RetryPolicy{InitialBackoff: n.duration()}},
-		)
+		}, penstock.RunOptions{
+			MaxAttempts: n.Attempts,
+			Retry:       penstock.RetryPolicy{InitialBackoff: n.duration()},
+			Timeout:     time.Duration(n.Timeout) * time.Millisecond,
+		})
 	case "sleep":
-		err = penstock.Sleep(ctx, name, n.duration())
+		err = penstock.Sleep(ctx, stored, n.duration())
 	case "signal":
-		value, err = penstock.WaitForSignal[string](ctx, name, penstock.SignalOptions{Signal: n.Signal, Timeout: n.duration()})
+		value, err = penstock.WaitForSignal[string](ctx, stored, penstock.SignalOptions{Signal: n.Signal, Timeout: n.duration()})
 		if errors.Is(err, penstock.ErrSignalTimeout) {
 			value, err = "timeout", nil
 		}
 	case "call":
-		value, err = penstock.Call(ctx, name, child, effect(ctx, name, trace))
+		value, err = penstock.Call(ctx, stored, child, effect(ctx, name, trace))
+	case "map":
+		value, err = runMap(ctx, stored, n.Items, func(item string) request { return effect(ctx, name+"."+item, trace) })
 	case "defer":
-		err = penstock.Defer(ctx, name, child.With(effect(ctx, name, trace)))
+		err = penstock.Defer(ctx, stored, child.With(effect(ctx, name, trace)))
 	case "select":
 		cases := penstock.Cases{}
 		for _, one := range n.Steps {
@@ -124,7 +132,7 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 			}[one.Op]
 		}
 		var winner penstock.Selected
-		if winner, err = penstock.Select(ctx, name, cases); err == nil {
+		if winner, err = penstock.Select(ctx, stored, cases); err == nil {
 			name, err = winner.Case, winner.Decode(&value)
 		}
 	default:
@@ -134,6 +142,25 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 		return "", err
 	}
 	return name + "=" + value + ";", nil
+}
+
+// runMap pairs each item with its result.
+func runMap(ctx context.Context, name string, items []string, effectOf func(string) request) (pairs string, _ error) {
+	var effects []request
+	for _, item := range items {
+		effects = append(effects, effectOf(item))
+	}
+	results, err := penstock.Map(ctx, name, child, slices.Values(effects))
+	if err != nil {
+		return "", err
+	}
+	for result, err := range results {
+		if err != nil || len(items) == 0 {
+			return pairs, err
+		}
+		pairs, items = pairs+items[0]+":"+result+",", items[1:]
+	}
+	return pairs, nil
 }
 
 func runBlock(ctx context.Context, block []node, scope string, trace *string) error {
@@ -152,6 +179,18 @@ func runNode(ctx context.Context, n node, scope string, trace *string) (err erro
 			return runBlock(ctx, n.Then, scope, trace)
 		}
 		return runBlock(ctx, n.Else, scope, trace)
+	case "patched":
+		patched, err := penstock.Patched(ctx, n.Name+scope)
+		if err != nil {
+			return err
+		}
+		if patched {
+			return runBlock(ctx, n.Then, scope, trace)
+		}
+		return runBlock(ctx, n.Else, scope, trace)
+	case "forget":
+		*trace = ""
+		return nil
 	case "loop":
 		for i := 0; i < n.Times && err == nil; i++ {
 			err = runBlock(ctx, n.Body, fmt.Sprint(scope, ".", i), trace)
@@ -219,13 +258,17 @@ func main() {
 		}
 		return trace, err
 	})
-	if err := worker.Start(context.Background()); err != nil {
+	go readResponses()
+	if err := worker.Run(context.Background()); err != nil {
 		log.Fatal(err)
 	}
+}
+
+func readResponses() {
 	for input := json.NewDecoder(os.Stdin); ; {
 		var got response
 		if err := input.Decode(&got); err == io.EOF {
-			return
+			os.Exit(0)
 		} else if err != nil {
 			log.Fatal(err)
 		}

@@ -57,10 +57,18 @@ def value_of(response: Json) -> str:
 def label_of(error: Exception) -> str:
     if isinstance(error, Declined):
         return f"Declined:{error.code}"
-    return f"Unavailable:{error.code}" if isinstance(error, Unavailable) else "Child"
+    if isinstance(error, Unavailable):
+        return f"Unavailable:{error.code}"
+    if isinstance(error, penstock.StepInterrupted):
+        return "Interrupted"
+    return "Timeout" if isinstance(error, TimeoutError) else "Child"
 
 
-LABELED = (Declined, Unavailable, penstock.ChildFailed)
+LABELED = (Declined, Unavailable, penstock.ChildFailed, penstock.StepInterrupted, TimeoutError)
+
+
+def stored_name(node: Json, scope: str) -> str:
+    return f"{node.get('step', node['name'])}{scope}"
 
 
 def blocking_body(effect: Json) -> str:
@@ -90,6 +98,10 @@ class Branch:
         """Returns the value of a step call or of `ask`."""
         raise NotImplementedError
 
+    async def collect(self, results: Any) -> list[str]:
+        """Returns the results of a map."""
+        raise NotImplementedError
+
     async def parallel(self, node: Json, scope: str) -> list[str]:
         raise NotImplementedError
 
@@ -114,6 +126,11 @@ class Branch:
             match node["op"]:
                 case "if":
                     await self.block(node["then" if node["contains"] in self.trace else "else"], scope)
+                case "patched":
+                    patched = await self.resolve(self.steps.patched(node["name"] + scope))
+                    await self.block(node["then" if patched else "else"], scope)
+                case "forget":
+                    self.trace = ""
                 case "loop":
                     for index in range(node["times"]):
                         await self.block(node["body"], f"{scope}.{index}")
@@ -148,7 +165,7 @@ class Branch:
         except LABELED as error:
             if (label := label_of(error)) not in node["labels"]:
                 raise
-            self.trace += "caught=Child;" if label == "Child" else f"caught={label}:{error};"
+            self.trace += f"caught={label}:{error};" if ":" in label else f"caught={label};"
             await self.block(node["catch"], scope)
             if node["rethrow"]:
                 raise
@@ -157,22 +174,31 @@ class Branch:
         return {"ask": "effect", "task": self.task, "step": name, "trace": trace}
 
     async def step(self, node: Json, scope: str, trace: str) -> str:
-        name, steps, value = node["name"] + scope, self.steps, ""
+        name, stored, steps, value = node["name"] + scope, stored_name(node, scope), self.steps, ""
         seconds = node["ms"] / 1000 if "ms" in node else None
         match node["op"]:
             case "run":
-                if "attempts" in node:
-                    steps = steps.options(max_attempts=node["attempts"], initial_backoff=seconds)
-                value = await self.resolve(steps.run(name, self.body, self.effect(name, trace)))
+                options = {"max_attempts": node["attempts"], "initial_backoff": seconds} if "attempts" in node else {}
+                if "timeout" in node:
+                    options["timeout"] = node["timeout"] / 1000
+                steps = steps.options(**options) if options else steps
+                value = await self.resolve(steps.run(stored, self.body, self.effect(name, trace)))
             case "sleep":
-                await self.resolve(steps.sleep(name, seconds))
+                await self.resolve(steps.sleep(stored, seconds))
             case "signal":
-                signal = await self.resolve(steps.wait_for_signal(name, signal=node["signal"], timeout=seconds))
+                signal = await self.resolve(steps.wait_for_signal(stored, signal=node["signal"], timeout=seconds))
                 value = signal.value if signal else "timeout"
             case "call":
-                value = await self.resolve(steps.call(name, child, **self.effect(name, trace)))
+                value = await self.resolve(steps.call(stored, child, **self.effect(name, trace)))
+            case "map":
+                items = node["items"]
+                children = steps.map(
+                    stored, lambda item: child.with_args(**self.effect(f"{name}.{item}", trace)), items, type=str
+                )
+                results = await self.collect(await self.resolve(children))
+                value = "".join(f"{item}:{result}," for item, result in zip(items, results, strict=False))
             case "defer":
-                await self.resolve(steps.defer(name, child, **self.effect(name, trace)))
+                await self.resolve(steps.defer(stored, child, **self.effect(name, trace)))
             case "timer":
                 await asyncio.sleep(node["ms"] / 1000)
         return f"{name}={value};"
@@ -187,13 +213,16 @@ class Branch:
                 cases[name] = penstock.OnSignal(step["signal"])
             else:
                 cases[name] = child.with_args(**self.effect(name, self.trace))
-        winner = await self.resolve(self.steps.select(node["name"] + scope, cases))
+        winner = await self.resolve(self.steps.select(stored_name(node, scope), cases))
         return f"{winner.case}={winner.value or ''};"
 
 
 class AsyncBranch(Branch):
     async def resolve(self, result: Any) -> Any:
         return await (asyncio.wrap_future(result) if isinstance(result, futures.Future) else result)
+
+    async def collect(self, results: Any) -> list[str]:
+        return [result async for result in results]
 
     def start(self, node: Json, scope: str) -> list[asyncio.Task[str]]:
         return [asyncio.create_task(self.step(step, scope, self.trace)) for step in node["steps"]]
@@ -241,6 +270,9 @@ class ThreadBranch(Branch):
     async def resolve(self, result: Any) -> Any:
         return result.result() if isinstance(result, futures.Future) else result
 
+    async def collect(self, results: Any) -> list[str]:
+        return list(results)
+
 
 async def async_program(context: penstock.Context) -> str:
     return await AsyncBranch(context.id, context.astep, async_body).program()
@@ -250,14 +282,20 @@ def blocking_program(context: penstock.Context) -> str:
     return run_blocking(ThreadBranch(context.id, context.step, blocking_body).program())
 
 
-def main() -> None:
-    handlers: dict[str, Callable[..., Any]] = {"asyncio": async_program, "threads": blocking_program}
-    worker.task("program")(handlers[sys.argv[1]])
-    worker.start()
+def read_responses() -> None:
     for line in sys.stdin:
         response = json.loads(line)
         pending.pop(response["id"]).set_result(response)
     # Handlers that wait for a response would block a normal exit.
+    os._exit(0)
+
+
+def main() -> None:
+    handlers: dict[str, Callable[..., Any]] = {"asyncio": async_program, "threads": blocking_program}
+    worker.task("program")(handlers[sys.argv[1]])
+    threading.Thread(target=read_responses, daemon=True).start()
+    worker.run()
+    # The other thread holds the lock of standard input, which a normal exit needs.
     os._exit(0)
 
 

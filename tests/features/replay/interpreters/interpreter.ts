@@ -3,20 +3,23 @@ import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { ChildFailed, defineTask, RejectError, Worker } from '../../../../client/typescript/src/index';
 import type { SelectCase, TaskContext } from '../../../../client/typescript/src/index';
-import { after, onSignal } from '../../../../client/typescript/src/index';
+import { after, onSignal, PenstockError, StepInterrupted } from '../../../../client/typescript/src/index';
 
 /** Has the fields of all kinds of nodes. */
 interface Node extends Record<'steps' | 'body' | 'then' | 'else' | 'catch' | 'finally', Node[]> {
   op: string;
   name: string;
+  step?: string;
   signal: string;
   contains: string;
   scope: string;
   attempts?: number;
   ms?: number;
+  timeout?: number;
   times: number;
   style: number;
   labels: string[];
+  items: string[];
   rethrow: boolean;
   branches: Node[][];
 }
@@ -72,12 +75,14 @@ async function perform(effect: object): Promise<string> {
 function labelOf(error: unknown): string {
   if (error instanceof Declined) return `Declined:${error.code}`;
   if (error instanceof Unavailable) return `Unavailable:${error.code}`;
-  return error instanceof ChildFailed ? 'Child' : '';
+  if (error instanceof ChildFailed) return 'Child';
+  if (error instanceof StepInterrupted) return 'Interrupted';
+  return error instanceof PenstockError && error.code === 'DEADLINE_EXCEEDED' ? 'Timeout' : '';
 }
 
 class Branch {
   constructor(
-    private readonly task: TaskContext,
+    private readonly task: Pick<TaskContext, 'id' | 'step'>,
     private trace: string,
   ) {}
 
@@ -97,6 +102,11 @@ class Branch {
     switch (node.op) {
       case 'if':
         return this.block(this.trace.includes(node.contains) ? node.then : node.else, scope);
+      case 'patched':
+        return this.block((await this.task.step.patched(node.name + scope)) ? node.then : node.else, scope);
+      case 'forget':
+        this.trace = '';
+        return;
       case 'loop':
         for (let index = 0; index < node.times; index++) await this.block(node.body, `${scope}.${index}`);
         return;
@@ -129,7 +139,7 @@ class Branch {
     } catch (error) {
       const label = labelOf(error);
       if (!node.labels.includes(label)) throw error;
-      this.trace += label === 'Child' ? 'caught=Child;' : `caught=${label}:${(error as Error).message};`;
+      this.trace += label.includes(':') ? `caught=${label}:${(error as Error).message};` : `caught=${label};`;
       await this.block(node.catch, scope);
       if (node.rethrow) throw error;
     }
@@ -173,27 +183,41 @@ class Branch {
       return op === 'sleep' ? after(ms!) : onSignal(signal);
     };
     const cases = Object.fromEntries(node.steps.map((each) => [each.name + scope, caseOf(each)]));
-    const winner = await this.task.step.select(node.name + scope, cases);
+    const winner = await this.task.step.select((node.step ?? node.name) + scope, cases);
     return `${winner.case}=${winner.value ?? ''};`;
   }
 
   private entry(node: Node, scope: string): Promise<string> {
     if (node.op === 'parallel' || node.op === 'race' || node.op === 'select') return this[node.op](node, scope);
-    return this.step(node, node.name + scope).then((value) => `${node.name}${scope}=${value ?? ''};`);
+    return this.step(node, scope).then((value) => `${node.name}${scope}=${value ?? ''};`);
   }
 
-  private async step({ op, attempts, ms, signal }: Node, name: string): Promise<unknown> {
+  private async step(node: Node, scope: string): Promise<unknown> {
+    const { op, attempts, ms, signal, timeout, items } = node;
     const { step } = this.task;
-    const effect = this.effect(name);
+    const name = (node.step ?? node.name) + scope;
+    const effect = this.effect(node.name + scope);
     switch (op) {
       case 'run':
-        return step.run(name, () => perform(effect), { maxAttempts: attempts, retryPolicy: { initialBackoff: ms } });
+        return step.run(name, () => perform(effect), {
+          maxAttempts: attempts,
+          retryPolicy: { initialBackoff: ms },
+          timeout,
+        });
       case 'sleep':
         return step.sleep(name, ms!);
       case 'signal':
         return (await step.waitForSignal(name, { signalName: signal, timeout: ms }))?.value ?? 'timeout';
       case 'call':
         return step.call(name, child.with(effect));
+      case 'map': {
+        const results = await step.map(
+          name,
+          child,
+          items.map((item) => this.effect(`${node.name}${scope}.${item}`)),
+        );
+        return items.map((item, index) => `${item}:${results[index]},`).join('');
+      }
       case 'defer':
         return step.defer(name, child.with(effect));
       case 'timer':
@@ -208,13 +232,15 @@ class Branch {
   }
 }
 
-new Worker({ queues: ['replay'], concurrency: 256 })
+void new Worker({ queues: ['replay'], concurrency: 256 })
   .handle(child, (effect) => perform(effect).catch((error: Error) => Promise.reject(new RejectError(error.message))))
-  .handle('program', async (_, task) => {
-    const { program } = await ask({ ask: 'program', task: task.id });
-    return new Branch(task, '').fork(program, '');
+  .handle('program', async (_, { id, step }) => {
+    // Reading `step` starts the tracking of promises, so it must precede the first branch.
+    const { program } = await ask({ ask: 'program', task: id });
+    return new Branch({ id, step }, '').fork(program, '');
   })
-  .start();
+  .run()
+  .then(() => process.exit(0));
 
 createInterface(process.stdin)
   .on('line', (line) => {
