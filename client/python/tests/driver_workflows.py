@@ -86,7 +86,7 @@ class Script:
     def _start(self, step: Json, body: Callable[[Json], Any]) -> Any:
         steps: Any = self.context.step
         if "run" in step:
-            options = {name: step[name] for name in ("max_attempts", "timeout", "cost") if name in step}
+            options: Json = {name: step[name] for name in ("max_attempts", "timeout", "cost") if name in step}
             if "backoff" in step:
                 options |= {"initial_backoff": step["backoff"], "max_backoff": step["backoff"]}
             steps = steps.options(**options)

@@ -5,21 +5,16 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import gc
-import queue
 import threading
-import time
-import traceback
-from collections.abc import Iterator
-from concurrent import futures
 from typing import Any
 
 import pytest
 
 import penstock
 from penstock import After, Context, Handlers, OnSignal, Worker, default_client, errors
-from penstock._workflows import branches
+from penstock._workflows.scheduler import Scheduler
 from penstock.testing import TestBroker, TestQueue
-from worker_support import PATIENCE, death_of, until
+from worker_support import PATIENCE, death_of, stop_of, until
 
 tasks = Handlers("q")
 in_both_styles = pytest.mark.parametrize("style", ["threads", "coroutines"])
@@ -62,99 +57,93 @@ def log_of(task: str) -> list[str]:
     return [line.text for line in default_client().log(task).lines]
 
 
-@contextlib.contextmanager
-def detached_pool() -> Iterator[futures.ThreadPoolExecutor]:
-    pool = futures.ThreadPoolExecutor(8)
-    try:
-        yield pool
-    finally:
-        pool.shutdown(wait=False)
-
-
-@in_both_styles
-def test_a_loser_takes_no_signal_until_it_is_awaited_again(style: str, worker: Worker) -> None:
-    @worker.task("threads")
-    def threads(context: Context) -> Any:
-        step = context.step
-        with detached_pool() as pool:
-            loser = pool.submit(lambda: step.wait_for_signal("loser", signal="vote").value)
-            futures.wait([loser, pool.submit(step.call, "winner", echo, "")], return_when="FIRST_COMPLETED")
-            time.sleep(0.01)
-            step.wait_for_signal("go")
-            return step.wait_for_signal("vote").value, loser.result()
-
-    @worker.task("coroutines")
-    async def coroutines(context: Context) -> Any:
+@pytest.mark.parametrize("race", ["wait", "as_completed"])
+def test_a_loser_takes_no_signal_until_it_is_awaited_again(race: str, worker: Worker) -> None:
+    @worker.task("t")
+    async def handler(context: Context) -> Any:
         step = context.astep
 
         async def wrapper() -> Any:
             return (await asyncio.gather(step.wait_for_signal("loser", signal="vote")))[0].value
 
-        loser = asyncio.create_task(wrapper())
-        await next(asyncio.as_completed([loser, step.call("winner", echo, "")]))
-        await asyncio.sleep(0.01)
-        await step.wait_for_signal("go")
+        both = [loser := asyncio.create_task(wrapper()), asyncio.create_task(step.call("winner", echo, ""))]
+        await (
+            asyncio.wait(both, return_when="FIRST_COMPLETED") if race == "wait" else next(asyncio.as_completed(both))
+        )
+        await asyncio.gather(step.wait_for_signal("go"))
         return (await step.wait_for_signal("vote")).value, await loser
 
     with worker:
-        blocked_at(task := start(style), "go")
+        blocked_at(task := start("t"), "go")
         for vote in (1, 2):
             default_client().signal(task, "vote", vote)
         assert resume(task) == [1, 2]
 
 
-def test_a_wait_times_out_and_takes_no_signal_in_a_branch_that_is_not_awaited_yet(worker: Worker) -> None:
-    @worker.task("nested")
-    def nested(context: Context) -> Any:
-        step = context.step
-
-        def branch() -> Any:
-            loser = pool.submit(lambda: step.wait_for_signal("loser", signal="vote").value)
-            futures.wait([loser, pool.submit(step.run, "winner", int)], return_when="FIRST_COMPLETED")
-            futures.wait([loser], timeout=0.2)
-            return step.wait_for_signal("vote").value
-
-        with detached_pool() as pool:
-            background = pool.submit(branch)
-            step.wait_for_signal("go")
-            return background.result()
+def test_a_background_wait_takes_its_signal(worker: Worker) -> None:
+    @worker.task("t")
+    async def handler(context: Context) -> bool:
+        background = asyncio.create_task(context.astep.wait_for_signal("early"))
+        await context.astep.wait_for_signal("go")
+        return background.done()
 
     with worker:
-        blocked_at(task := start("nested"), "vote")
-        for vote in (1, 2):
-            default_client().signal(task, "vote", vote)
-        assert resume(task) == 1
+        blocked_at(task := start("t"), "go")
+        default_client().signal(task, "early")
+        assert resume(task) is True
 
 
-@in_both_styles
-def test_an_uncaught_error_is_retried_although_a_sibling_continues(style: str, worker: Worker) -> None:
+def test_the_sets_of_asyncio_wait_have_the_same_order_in_every_run(worker: Worker) -> None:
+    orders = []
+
+    @worker.task("t")
+    async def handler(context: Context) -> None:
+        done, _ = await asyncio.wait(
+            [asyncio.create_task(context.astep.run(name, str, name)) for name in "abcdefghijkl"]
+        )
+        orders.append("".join(each.result() for each in done))
+        await context.astep.wait_for_signal("go")
+
+    with worker:
+        resume(start("t"))
+    assert orders == ["abcdefghijkl"] * 2
+
+
+def test_an_uncaught_error_is_retried_although_a_sibling_continues(worker: Worker) -> None:
     divisors = [1, 0]
 
-    def flaky() -> int:
-        return 1 // divisors.pop()
-
-    def after_failure(task: str) -> None:
-        until(lambda: states(task).get("flaky") in ("failed", "completed"))
-
-    @worker.task("threads")
-    def threads(context: Context) -> int:
-        def sibling() -> None:
-            context.step.run("first", after_failure, context.id)
-            context.step.run("second", int)
-
-        with futures.ThreadPoolExecutor() as pool:
-            pool.submit(sibling)
-            return pool.submit(context.step.run, "flaky", flaky).result()
-
-    @worker.task("coroutines")
-    async def coroutines(context: Context) -> int:
-        unread = asyncio.create_task(context.astep.run("flaky", flaky))
-        await context.astep.run("first", lambda: asyncio.to_thread(after_failure, context.id))
+    @worker.task("t")
+    async def handler(context: Context) -> int:
+        unread = asyncio.create_task(context.astep.run("flaky", lambda: 1 // divisors.pop()))
+        await context.astep.run("first", asyncio.to_thread, until, lambda: states(context.id).get("flaky") == "failed")
         await context.astep.run("second", int)
         return await unread
 
     with worker:
-        assert start(style, max_attempts=2).wait(PATIENCE) == 1
+        assert start("t", max_attempts=2).wait(PATIENCE) == 1
+
+
+def test_a_failure_that_releases_a_semaphore_is_final(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("penstock._workflows.waits._AWAITED_MAX", 0)
+
+    @worker.task("t")
+    async def handler(context: Context) -> list[str]:
+        limit = asyncio.Semaphore(1)
+
+        async def limited(step: Any, *arguments: Any) -> Any:
+            async with limit:
+                return await step(*arguments)
+
+        step = context.astep
+        branches = (
+            limited(step.run, "a", divmod, 1, 0),
+            limited(step.wait_for_signal, "go"),
+            limited(step.run, "b", int),
+        )
+        return [type(each).__name__ for each in await asyncio.gather(*branches, return_exceptions=True)]
+
+    with worker:
+        assert resume(start("t")) == ["ZeroDivisionError", "Signal", "int"]
 
 
 def test_a_final_failure_rejects_the_task_after_its_compensation_is_retried(worker: Worker) -> None:
@@ -190,12 +179,14 @@ def test_a_replay_that_cannot_restore_a_class_takes_no_other_path(worker: Worker
             context.step.run("charge", charge)
         except Declined:
             Declined.__qualname__ = "Renamed"
-            context.step.call("notify", echo, "")
+            context.step.wait_for_signal("go")
         except Exception:
             context.step.run("fallback", int)
 
     with worker:
-        assert "took another path" in death_of(task := start("order"))[1]
+        blocked_at(task := start("order"), "go")
+        default_client().signal(task, "go")
+        assert "was not restored exactly" in stop_of(task).message
     assert "fallback" not in states(task)
 
 
@@ -221,7 +212,7 @@ def test_a_step_times_out_and_suspends_for_its_backoff(style: str, worker: Worke
     assert default_client().get_workflow(task).steps[0].attempts == 2
 
 
-def test_native_timeouts_win_again_in_a_replay(worker: Worker) -> None:
+def test_a_timeout_that_cancels_a_function_wins_again_in_a_replay(worker: Worker) -> None:
     @worker.task("race")
     async def race(context: Context) -> Any:
         step = context.astep
@@ -236,29 +227,55 @@ def test_native_timeouts_win_again_in_a_replay(worker: Worker) -> None:
             async with asyncio.timeout(0.01 if context.read_checkpoint() else None) as limit:
                 await step.run("slow", slow)
         context.save_checkpoint(True)
-        with pytest.raises(TimeoutError):
-            await asyncio.wait_for(step.wait_for_signal("early", signal="go"), 0.05)
-        await asyncio.wait_for(step.wait_for_signal("go"), 3600)
+        await step.wait_for_signal("go")
 
     with worker:
         resume(task := start("race"))
-    ran, warning = log_of(task)
-    assert ran == "slow"
-    assert "use step.select" in warning
+    assert log_of(task) == ["slow"]
 
 
-@pytest.mark.full
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
-@in_both_styles
-def test_a_handler_that_waits_for_a_queue_is_suspended(style: str, worker: Worker) -> None:
-    @worker.task("threads")
-    def threads(context: Context) -> str:
-        results: queue.Queue[str] = queue.Queue()
-        threading.Thread(target=lambda: results.put(context.step.wait_for_signal("go").value or "done")).start()
-        return results.get()
+def test_an_outcome_that_a_cancellation_overtakes_is_not_received(worker: Worker, monkeypatch: Any) -> None:
+    deliver, seen = Scheduler._deliver, list[bool]()
 
-    @worker.task("coroutines")
-    async def coroutines(context: Context) -> str:
+    def deliver_late(self: Scheduler, call: Any, *rest: Any) -> None:
+        deliver(self, call, *rest)
+        if call.name == "close" and not seen:
+            call.branch.cancel()
+
+    @worker.task("t")
+    async def handler(context: Context) -> None:
+        close = asyncio.create_task(context.astep.run("close", int))
+        await asyncio.wait([close], timeout=0.2 if seen else None)
+        seen.append(close.cancel() or close.cancelled())
+        await context.astep.wait_for_signal("go")
+
+    monkeypatch.setattr(Scheduler, "_deliver", deliver_late)
+    with worker:
+        resume(start("t"))
+    assert seen == [True, True]
+
+
+def test_a_suspended_loser_logs_nothing(worker: Worker, caplog: pytest.LogCaptureFixture) -> None:
+    @worker.task("t")
+    async def handler(context: Context) -> None:
+        async def loser() -> None:
+            await asyncio.gather(context.astep.sleep("long", 3600))
+
+        both = [asyncio.create_task(loser()), asyncio.create_task(context.astep.run("winner", int))]
+        await asyncio.wait(both, return_when="FIRST_COMPLETED")
+        await context.astep.wait_for_signal("go")
+
+    with worker:
+        resume(start("t"))
+    gc.collect()
+    assert not caplog.messages
+
+
+def test_a_handler_that_waits_for_a_queue_is_suspended(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("penstock._workflows.waits._AWAITED_MAX", 0)
+
+    @worker.task("t")
+    async def handler(context: Context) -> str:
         results: asyncio.Queue[str] = asyncio.Queue()
 
         async def produce() -> None:
@@ -268,37 +285,7 @@ def test_a_handler_that_waits_for_a_queue_is_suspended(style: str, worker: Worke
         return await results.get()
 
     with worker:
-        assert resume(start(style)) == "done"
-
-
-@in_both_styles
-def test_threads_and_event_loops_can_be_nested(style: str, worker: Worker) -> None:
-    @worker.task("threads")
-    def threads(context: Context) -> Any:
-        async def inner() -> Any:
-            return (await asyncio.gather(context.astep.call("a", echo, "a"), context.astep.wait_for_signal("go")))[0]
-
-        return asyncio.run(inner())
-
-    @worker.task("coroutines")
-    async def coroutines(context: Context) -> Any:
-        await asyncio.shield(asyncio.to_thread(lambda: context.step.wait_for_signal("go")))
-        return await context.astep.call("a", echo, "a")
-
-    with worker:
-        assert resume(start(style)) == "a"
-
-
-def test_a_pool_that_waits_for_a_loser_causes_a_warning(worker: Worker) -> None:
-    @worker.task("race")
-    def race(context: Context) -> None:
-        with futures.ThreadPoolExecutor() as pool:
-            loser = pool.submit(lambda: context.step.wait_for_signal("go").value)
-            futures.wait([loser, pool.submit(context.step.run, "winner", int)], return_when="FIRST_COMPLETED")
-
-    with worker:
-        resume(task := start("race"))
-    assert "pool.shutdown(wait=False)" in log_of(task)[0]
+        assert resume(start("t")) == "done"
 
 
 def test_select_returns_its_winner_and_each_line_is_logged_once(worker: Worker) -> None:
@@ -379,59 +366,3 @@ def test_the_test_queue_retries_steps_and_keeps_final_failures() -> None:
     with TestQueue(local), pytest.raises(errors.TaskDead, match="uncaught"):
         order.enqueue().wait()
     assert calls == ["retried"] * 3 + ["rejects"] + ["uncaught"] * 2
-
-
-@in_both_styles
-def test_a_timer_wins_again_if_the_handler_then_awaits_the_loser(style: str, worker: Worker) -> None:
-    in_time = []
-
-    @worker.task("threads")
-    def threads(context: Context) -> None:
-        release = threading.Event()
-        with futures.ThreadPoolExecutor(1) as pool:
-            slow = pool.submit(context.step.run, "slow", release.wait)
-            # Many short waits, so that a stalled process cannot miss the race.
-            in_time.append(any(futures.wait([slow], timeout=0.05).done for _ in range(10)))
-            release.set()
-        context.step.wait_for_signal("go")
-
-    @worker.task("coroutines")
-    async def coroutines(context: Context) -> None:
-        release = asyncio.Event()
-        slow = asyncio.create_task(context.astep.run("slow", release.wait))
-        for _ in range(10):
-            await asyncio.wait([slow], timeout=0.05)
-        in_time.append(slow.done())
-        release.set()
-        await slow
-        await context.astep.wait_for_signal("go")
-
-    with worker:
-        resume(start(style))
-    assert in_time == [False, False]
-
-
-def test_a_thread_that_stops_waiting_during_a_survey_counts_as_running() -> None:
-    with pytest.raises(TimeoutError) as raised:
-        futures.Future().result(0)
-    stack = [frame for frame, _ in traceback.walk_tb(raised.tb)]
-    assert branches.of_thread(stack) == branches.Activity("running")
-
-
-def test_no_garbage_is_collected_while_other_threads_are_inspected(worker: Worker, monkeypatch: Any) -> None:
-    collecting, of_thread = set(), branches.of_thread
-
-    def record(stack: Any) -> Any:
-        collecting.add(gc.isenabled())
-        return of_thread(stack)
-
-    @worker.task("threads")
-    def threads(context: Context) -> None:
-        with futures.ThreadPoolExecutor(1) as pool:
-            pool.submit(context.step.run, "a", int).result()
-
-    monkeypatch.setattr(branches, "of_thread", record)
-    with worker:
-        start("threads").wait(PATIENCE)
-    assert collecting == {False}
-    until(gc.isenabled)

@@ -12,7 +12,6 @@ import threading
 import time
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from datetime import date, timedelta
 from pathlib import Path
 from typing import Any, assert_type
@@ -23,7 +22,7 @@ from pydantic import BaseModel
 import penstock
 from penstock import ChildFailed, Context, Failure, Handlers, NewTask, Reject, Signal, Worker, default_client, errors
 from penstock.testing import FakeContext, TestBroker, TestQueue
-from worker_support import PATIENCE, death_of, until
+from worker_support import PATIENCE, death_of, stop_of, until
 
 pytestmark = pytest.mark.full
 tasks = Handlers()  # children inherit the queue
@@ -62,15 +61,14 @@ def everything(context: Context, log: str) -> list[Any]:
     due = assert_type(step.wait_for_signal("due", type=date), Signal[date])
     assert step.wait_for_signal("empty", timeout=3600) == Signal(None, "")
     assert step.wait_for_signal("never", timeout=0) is None
-    with ThreadPoolExecutor() as pool:
-        called = list(pool.map(lambda number: step.call(f"call-{number}", double, number), range(3)))
+    called = [step.call(f"call-{number}", double, number) for number in range(3)]
     mapped = step.map("again", double, step.map("map", double, called))
     return [charged.day.year, len(large), due.value.month, assert_type(list(mapped), list[int])]
 
 
 @tasks.task(queue="q", max_attempts=2, initial_backoff=0.001)
 def flaky(context: Context, log: str) -> None:
-    if context.attempt == 2:
+    if context.attempt >= 2:
         context.step.run("charge", charge, log)
     raise RuntimeError("flaky")
 
@@ -206,16 +204,8 @@ def test_a_waiting_branch_does_not_hide_a_failed_one(worker: Worker) -> None:
     async def coroutines(context: Context) -> None:
         await task_group(context.astep.wait_for_signal("never"), context.astep.run("fail", divmod, 1, 0))
 
-    @worker.task(max_attempts=1)
-    def threads(context: Context) -> None:
-        with ThreadPoolExecutor() as pool:
-            pool.submit(context.step.sleep, "nap", 3600)
-            failed = pool.submit(lambda: context.step.run("fail", lambda: 1 / 0))
-        failed.result()
-
     with worker:
         assert "ZeroDivisionError" in death_of(coroutines.enqueue())[1]
-        assert "ZeroDivisionError" in death_of(threads.enqueue())[1]
 
 
 def test_a_failure_waits_for_the_body_of_a_sibling(worker: Worker) -> None:
@@ -233,7 +223,7 @@ def test_a_failure_waits_for_the_body_of_a_sibling(worker: Worker) -> None:
         assert [step.name for step in steps if step.state == "completed"] == ["slow"]
 
 
-def test_a_signal_of_another_type_rejects_the_task(worker: Worker) -> None:
+def test_a_signal_of_another_type_stops_the_workflow_until_it_is_discarded(worker: Worker) -> None:
     @worker.task(max_attempts=1)
     def order(context: Context) -> None:
         context.step.wait_for_signal("due", type=date)
@@ -241,8 +231,10 @@ def test_a_signal_of_another_type_rejects_the_task(worker: Worker) -> None:
     with worker:
         task = order.enqueue()
         default_client().signal(task, "due", "soon")
-        death_of(task)
-    assert default_client().get(task).dead_reason == "rejected"
+        assert "--from due" in stop_of(task).message
+        default_client().retry_workflow(task, from_step="due")
+        default_client().signal(task, "due", "2027-03-01")
+        task.wait(PATIENCE)
 
 
 def test_a_step_can_return_empty_bytes(worker: Worker) -> None:
@@ -346,6 +338,9 @@ MISUSES: dict[str, Callable[[Any], object]] = {
     "at least one case": lambda context: context.step.select("a", {}),
     "must be OnSignal": lambda context: context.step.select("a", {"late": 60}),
     "items must be": lambda context: context.step.map("a", echo, "text"),
+    "pass sorted(items)": lambda context: context.step.map("a", echo, {"x", "y"}),
+    "limits.result": lambda context: context.step.run("a", bytes, 2 << 20),
+    "cost: tokens": lambda context: context.step.options(cost={"tokens": -1}).run("a", time.time),
     "max_failures": lambda context: context.step.map("a", double, [1], max_failures=-1),
 }
 
@@ -353,7 +348,7 @@ MISUSES: dict[str, Callable[[Any], object]] = {
 def test_misuse_rejects_the_task_even_if_it_is_caught(worker: Worker) -> None:
     @worker.task
     def parent(context: Context, message: str) -> None:
-        with contextlib.suppress(Exception):
+        with contextlib.suppress(BaseException):
             MISUSES[message](context)
 
     @worker.batch("batch")
@@ -398,11 +393,13 @@ def test_follow_ups_and_checkpoints_span_suspensions(worker: Worker) -> None:
     def parent(context: Context) -> Any:
         context.enqueue("later", "t")
         context.save_checkpoint("saved")
-        context.step.call("child", double, 1)
+        context.step.wait_for_signal("go")
         return context.read_checkpoint()
 
     with worker:
-        assert parent.enqueue().wait(PATIENCE) == "saved"
+        wait_until_blocked(task := parent.enqueue())
+        default_client().signal(task, "go")
+        assert task.wait(PATIENCE) == "saved"
     assert [task.parent for task in default_client().list("later")] == [None]
 
 

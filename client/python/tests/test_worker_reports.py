@@ -14,9 +14,8 @@ from penstock import Context, Worker, default_client
 from penstock._outcome import Outcome
 from penstock._proto import worker_service_pb2 as pb
 from penstock.testing import TestBroker
-from test_step_replay import log_of
 from test_worker_core import frame, make, start
-from worker_support import PATIENCE, death_of, until, warnings_in
+from worker_support import PATIENCE, death_of, until
 
 Log = pytest.LogCaptureFixture
 
@@ -155,36 +154,3 @@ def test_only_an_accepted_completion_counts_as_completed(reason: str, kind: str)
     core.outbox.on_refused(pb.Refusal(task_id="a", fencing_token=1, reason=f"REASON_{reason}"))
     core.on_acknowledged(number)
     assert {name: count for name, count in core.attempts["t"].kinds.items() if count} == {kind: 1}
-
-
-@pytest.mark.parametrize("attempts", [1, 2])
-@pytest.mark.parametrize("reaction", ["stops", "ignores", "awaits"])
-def test_a_shutdown_during_a_single_step_attempt_is_reported(
-    reaction: str, attempts: int, worker: Worker, monkeypatch: Any, caplog: Log
-) -> None:
-    started, ended = threading.Event(), threading.Event()
-    monkeypatch.setattr("penstock._session._AFTER_CANCEL", 0 if reaction == "ignores" else PATIENCE)
-
-    def charge(context: Context) -> Any:
-        started.set()
-        if reaction == "awaits":
-            return asyncio.sleep(PATIENCE)
-        (ended.wait if reaction == "ignores" else context.sleep)(PATIENCE)
-        raise ConnectionError
-
-    @worker.task
-    def blocking(context: Context) -> None:
-        context.step.options(max_attempts=1).run("finished", int)
-        context.step.options(max_attempts=attempts).run("charge", charge, context)
-
-    @worker.task
-    async def awaiting(context: Context) -> None:
-        await context.astep.options(max_attempts=attempts).run("charge", charge, context)
-
-    with worker:
-        task = (awaiting if reaction == "awaits" else blocking).enqueue()
-        assert started.wait(PATIENCE)
-    warnings = warnings_in(caplog)
-    ended.set()
-    assert warnings == ["interrupted-step"] * (attempts == 1)
-    assert ("[warning interrupted-step]" in str(log_of(task))) == (attempts == 1)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from penstock import default_client
+from penstock import WorkflowStop, default_client
 
 PATIENCE = 120
 """Seconds after which a test that hangs fails."""
@@ -33,6 +33,14 @@ def death_of(task: str) -> tuple[int, str]:
     assert info.state == "dead"
     assert info.error is not None
     return info.attempt, f"{info.error.type}: {info.error.message}\n{info.error.detail}"
+
+
+def stop_of(task: str) -> WorkflowStop:
+    """Waits until the workflow is stopped."""
+    until(lambda: (info := default_client().get(task)).finished or info.stop)
+    info = default_client().get(task)
+    assert info.stop is not None, info
+    return info.stop
 
 
 def warnings_in(caplog: pytest.LogCaptureFixture) -> list[str]:

@@ -91,7 +91,7 @@ class _Hooks:
         else:
             task, branches.is_complete = self._create_plain(loop, guarded, options), False
         if guarded is not coroutine:  # it may be cancelled before its first step
-            unrecorded = super(Task, task) if isinstance(task, Task) else task
+            unrecorded: Any = super(Task, task) if isinstance(task, Task) else task
             unrecorded.add_done_callback(lambda _: coroutine.close())
         return task
 
