@@ -56,7 +56,7 @@ class Cli(ReleaseCase, CliCase):
     def test_a_dead_workflow_gets_advice_that_the_broker_accepts(self) -> None:
         plain = self.begin("").reject()
         run = self.begin("")
-        run.apply("refund", deferred=child("refund"))
+        run.apply("refund", deferred=child("refund"), origin={})
         undone = run.reject()
         self.process("refund", 1)
         self.ends(undone, "dead")

@@ -43,6 +43,8 @@ items:
       dead_letters_unhandled: false
       stored_bytes: "0"
       stored_bytes_incomplete: false
+      releases: []
+      stopped: "0"
       oldest_age: "125s"
     pauses: []
     warnings: []
@@ -94,6 +96,8 @@ items:
       dead_letters_unhandled: false
       stored_bytes: "0"
       stored_bytes_incomplete: false
+      releases: []
+      stopped: "0"
     pauses: []
     warnings: []
     ignored_warnings: []
