@@ -1,7 +1,14 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
 import { isFinal, isUnfinished, seconds, stateOf } from '../api/values';
-import type { ExplainTaskResponse, GetWorkflowResponse, Progress, Task, WaitReasonCode, WorkflowStop } from '../gen/api';
+import type {
+  ExplainTaskResponse,
+  GetWorkflowResponse,
+  Progress,
+  Task,
+  WaitReasonCode,
+  WorkflowStop,
+} from '../gen/api';
 import { Output } from '../output/card';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
 import { TaskCache } from '../parts/cache';
