@@ -163,9 +163,11 @@ const Stopped = ({ stop: { step, message, time } }: { stop: WorkflowStop }) => (
   <section class="verdict warn" aria-label="Why this workflow is stopped">
     <h2>Stopped{step && ` at step ${step}`}</h2>
     <Failure error={{ message }} />
-    <p>
-      Since: <When time={time} />
-    </p>
+    {time && (
+      <p>
+        Since: <When time={time} />
+      </p>
+    )}
   </section>
 );
 
