@@ -8,6 +8,7 @@ import dataclasses
 import queue
 import threading
 from collections.abc import Iterator
+from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ import pytest
 import penstock
 from penstock import After, Context, Handlers, OnSignal, Worker, default_client, errors
 from penstock._workflows.history import History
+from penstock._workflows.journal import Journal
 from penstock.testing import FakeContext, TestBroker, TestQueue
 from test_step_replay import blocked_at, echo, log_of, resume, start, states, tasks
 from worker_support import PATIENCE, death_of, stop_of, until
@@ -234,6 +236,26 @@ def test_a_child_process_is_released_between_steps(penstock_broker: TestBroker, 
     with worker:
         until((tmp_path / "started").exists)
     assert (default_client().get(task).state, states(task)) == ("available", {"first": "completed"})
+
+
+def test_a_drain_ends_a_held_poll(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+    apply, held = Journal.apply, threading.Event()
+
+    def hold_forever(self: Journal, request: Any) -> Future[None]:
+        if not request.poll.hold:
+            return apply(self, request)
+        held.set()
+        return Future()
+
+    @worker.task("t")
+    def handler(context: Context) -> None:
+        context.step.wait_for_signal("go")
+
+    monkeypatch.setattr(Journal, "apply", hold_forever)
+    with worker:
+        task = start("t")
+        assert held.wait(PATIENCE)
+    assert default_client().get(task).state == "blocked"
 
 
 def test_a_stored_step_restarts_time_left(worker: Worker) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -157,6 +158,7 @@ def test_a_handler_cannot_complete_over_a_child_that_it_has_not_awaited(form: st
 
     with worker:
         assert "returned before step 'mail' had ended" in death_of(start("t"))[1]
+    gc.collect()  # so that the coroutine's warning belongs to this test
 
 
 @pytest.mark.parametrize("form", ["cancelled", "lost"])

@@ -234,6 +234,26 @@ def test_a_timeout_that_cancels_a_function_wins_again_in_a_replay(worker: Worker
     assert log_of(task) == ["slow"]
 
 
+def test_the_race_marker_of_an_older_library_lets_its_timer_win_again(worker: Worker) -> None:
+    in_time: list[bool] = []
+
+    @worker.task("t")
+    async def handler(context: Context) -> None:
+        release = asyncio.Event()
+        slow = asyncio.create_task(context.astep.run("slow", release.wait))
+        await asyncio.wait([slow], timeout=0.2)
+        in_time.append(slow.done())
+        if len(in_time) == 1:
+            await context.astep.run("(lost race after 0)", int)
+        release.set()
+        await slow
+        await context.astep.wait_for_signal("go")
+
+    with worker:
+        resume(start("t"))
+    assert in_time == [False, False]
+
+
 def test_an_outcome_that_a_cancellation_overtakes_is_not_received(worker: Worker, monkeypatch: Any) -> None:
     deliver, seen = Scheduler._deliver, list[bool]()
 

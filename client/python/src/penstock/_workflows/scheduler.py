@@ -43,6 +43,7 @@ _TIMEOUT_MARGIN = 1.0
 # After a halt: when the tasks that were waiting outside steps are cancelled, and when the handler's own is.
 _UNWIND_TIME = 0.5
 _UNWIND_TIME_MAX = 10.0
+_MARKER = "(lost race after "
 _PARKED: tuple[State, ...] = ("starting", "waiting", "draining")
 
 _creation = threading.Lock()
@@ -381,6 +382,8 @@ class Scheduler:
         if delay := self._hold_for_replay(step):
             return delay
         if call is None:
+            if self._awaits_marked_timer(step):
+                return _POLL_INTERVAL_MIN
             self._history.pop()
             return 0
         if not step.result_omitted:
@@ -388,6 +391,14 @@ class Scheduler:
         elif not self.journal.in_flight:
             self.journal.load_results(step.name)
         return math.inf
+
+    def _awaits_marked_timer(self, step: pb.Step) -> bool:
+        """Older libraries stored a marker when a native timer had beaten a step, at most `origin.delay` into the wait."""
+        limit = to_timedelta(step.origin.delay).total_seconds() + _POLL_INTERVAL_MIN
+        if not step.name.startswith(_MARKER) or self._stalled() > limit:
+            return False
+        survey = self._survey()
+        return not survey.busy.isdisjoint(survey.awaited)
 
     def _deliver(self, call: Call, step: pb.Step) -> None:
         history, log = self._history, self.journal.log
