@@ -76,7 +76,8 @@ class _Writer:
             return None
         self._seen.add(id(error))
         classes = [class_name(cls) for cls in type(error).__mro__[:-1]]
-        state = {"kind": "error", "classes": classes, "text": clean_middle(message_of(error), self._part_max)}
+        text = clean_middle(message_of(error), self._part_max)
+        state: dict[str, Any] = {"kind": "error", "classes": classes, "text": text}
         fields = _fields(error)
         if isinstance(error, BaseExceptionGroup):
             members = [self.error(each, depth + 1) for each in fields.pop("exceptions")]
