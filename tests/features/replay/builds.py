@@ -30,6 +30,9 @@ def python(old: Path) -> Commands:
 
 def typescript(old: Path) -> Commands:
     _extract(old, "interpreter.ts", "client/typescript")
+    # The tracking of promises starts when `step` is read, which must precede the first branch.
+    source, handler = old / INTERPRETERS / "interpreter.ts", "async (_, task) => {"
+    source.write_text(source.read_text().replace(handler, f"{handler} void task.step;"))
     _run(ROOT / "client/typescript/check", "driver")
     tools = ROOT / "client/typescript/node_modules"
     (old / "client/typescript/node_modules").symlink_to(tools)

@@ -36,7 +36,7 @@ LOST_RACE = [
             [
                 {
                     "op": "race",
-                    "style": 3,
+                    "style": 0,
                     "steps": [{"op": "run", "name": "slow"}, {"op": "timer", "name": "timer", "ms": 30}],
                 }
             ],
