@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import gc
 import threading
+from concurrent.futures import Future
 from typing import Any
 
 import pytest
@@ -78,6 +79,37 @@ def test_a_loser_takes_no_signal_until_it_is_awaited_again(race: str, worker: Wo
         for vote in (1, 2):
             default_client().signal(task, "vote", vote)
         assert resume(task) == [1, 2]
+
+
+def test_a_loser_takes_no_signal_while_the_handler_awaits_io(worker: Worker) -> None:
+    @worker.task("t")
+    async def handler(context: Context) -> Any:
+        step = context.astep
+        loser = asyncio.create_task(step.wait_for_signal("loser", signal="vote"))
+        await asyncio.wait([loser, asyncio.create_task(step.run("winner", int))], return_when="FIRST_COMPLETED")
+        default_client().signal(context.id, "vote", 1)
+        response: Future[None] = Future()
+        threading.Timer(0.3, response.set_result, [None]).start()
+        await asyncio.wrap_future(response)
+        vote = await step.wait_for_signal("vote", timeout=0)
+        return vote and vote.value
+
+    with worker:
+        assert start("t").wait(PATIENCE) == 1
+
+
+def test_as_completed_waits_for_each_signal(worker: Worker) -> None:
+    @worker.task("t")
+    async def handler(context: Context) -> Any:
+        waits = [context.astep.wait_for_signal(name) for name in ("a", "b")]
+        return [(await each).value for each in asyncio.as_completed(waits)]
+
+    with worker:
+        blocked_at(task := start("t"), "a")
+        default_client().signal(task, "b", 1)
+        until(lambda: any(each.state == "completed" for each in default_client().get_workflow(task).steps))
+        default_client().signal(task, "a", 2)
+        assert task.wait(PATIENCE) == [1, 2]
 
 
 def test_a_background_wait_takes_its_signal(worker: Worker) -> None:

@@ -46,7 +46,7 @@ def usage(waiting: list[Call], survey: Survey, in_step: set[object], *, is_spare
     is_opaque = not survey.opaque.isdisjoint(survey.awaited)
     used = [call for call in waiting if call.branch in survey.awaited]
     background = [call for call in waiting if call.branch not in survey.awaited and call.branch not in survey.lost]
-    lost = [call for call in waiting if call.branch in survey.lost and (is_opaque or not call.takes_signal)]
+    lost = [call for call in waiting if call.branch in survey.lost and not call.takes_signal]
     calls = used + background + lost
     if not survey.busy.isdisjoint(survey.awaited):
         return Usage(calls, _AWAITED_MAX, is_refused=True) if used else Usage(calls, math.inf)
