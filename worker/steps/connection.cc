@@ -89,6 +89,15 @@ absl::Status Connection::OnCallFailed(const std::string& step, const absl::Statu
   return Fail(Annotate(status, "step " + step));
 }
 
+void Connection::FlushCosts() {
+  worker_output::RunCosts* costs = nullptr;
+  {
+    MutexLock lock(run_.mu);
+    costs = run_.costs.get();
+  }
+  if (costs != nullptr) costs->Finish(context_, ElapsedNow());
+}
+
 absl::Status Connection::ApplyMiddleware(NewTask& child) {
   const absl::Status status = enqueue_chain::Apply(sink_.enqueue_middleware(), child);
   return status.ok() ? status : Halt(status);

@@ -30,6 +30,9 @@ class Connection {
   bool MayHold() const { return sink_.holds_polls() && !draining(); }
   bool draining() const { return sink_.drain_token().stop_requested(); }
 
+  // Waits until the broker has the costs that the run has reported.
+  void FlushCosts();
+
   // An error halts the run.
   absl::Status ApplyMiddleware(NewTask& child);
   void OnAttemptsReset() { sink_.OnAttemptsReset(context_.id(), context_.fencing_token()); }

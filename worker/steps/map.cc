@@ -111,14 +111,19 @@ absl::StatusOr<MapResults> TaskContext::Map(const std::string& name, const TaskS
 }
 
 absl::Status MapResults::ForEachValue(const std::function<absl::Status(absl::StatusOr<StepValue>)>& visit) const {
+  const auto visit_or_stop = [&](absl::StatusOr<StepValue> value) {
+    if (steps::StopOf(value.status()).reason != steps::Stop::kNone) return journal_->connection.Halt(value.status());
+    return visit(std::move(value));
+  };
   if (values_.size() == size_) {
-    for (const absl::StatusOr<StepValue>& value : values_) RETURN_IF_ERROR(visit(value));
+    for (const absl::StatusOr<StepValue>& value : values_) RETURN_IF_ERROR(visit_or_stop(value));
     return absl::OkStatus();
   }
   uint32_t offset = 0;
   do {
     ASSIGN_OR_RETURN(v1::ReadStepResultsResponse page, steps::ReadPage(*journal_, step_, offset));
-    for (v1::StepChild& child : *page.mutable_children()) RETURN_IF_ERROR(visit(steps::TakeChildResult(step_, child)));
+    for (v1::StepChild& child : *page.mutable_children())
+      RETURN_IF_ERROR(visit_or_stop(steps::TakeChildResult(step_, child)));
     offset = page.next_offset();
   } while (offset != 0);
   return absl::OkStatus();

@@ -187,6 +187,8 @@ absl::StatusOr<StepValue> ExecuteRun(StepCall& call, TaskContext& caller, const 
       const absl::Duration start = ElapsedNow();
       failure = CallBody(call, function, options.timeout, run);
       SetProto(ElapsedNow() - start, run->mutable_duration());
+      // The broker settles the estimate when the attempt is stored.
+      if (!options.named_costs.empty()) connection.FlushCosts();
       if (call.discarded()) return connection.halt_status();
       if (failure && StopOf(failure->status()).reason == Stop::kInvalidStep) return connection.Halt(failure->status());
       // A body that a shutdown has asked to stop may have returned early.

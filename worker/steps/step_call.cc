@@ -288,7 +288,11 @@ StepValue TakeValue(v1::StepValue* value) { return {std::move(*value->mutable_da
 
 absl::StatusOr<StepValue> TakeChildValue(const std::string& step, v1::StepValue* value) {
   if (!IsUnavailableResult(value->content_type())) return TakeValue(value);
-  return absl::FailedPreconditionError("a child of step " + step + " completed, but its result is unavailable");
+  return StoppedStatus(
+      Stop::kMismatch, step,
+      absl::FailedPreconditionError("a child completed, but its result is unavailable; run it again with "
+                                    "`penstock workflow retry ID --from " +
+                                    step + "`"));
 }
 
 }  // namespace penstock::steps

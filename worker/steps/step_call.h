@@ -81,7 +81,7 @@ absl::Status CheckStepName(const std::string& name);
 absl::Status ChildFailedStatus(const std::string& step, const std::string& task_id, const v1::TaskError& error);
 absl::Status FillChild(NewTask task, Connection& connection, v1::TaskSpec* spec);
 StepValue TakeValue(v1::StepValue* value);
-// FailedPrecondition, which rejects the task, if the child's result is unavailable.
+// A StoppedStatus if the child's result is unavailable. Halt the run with it once the handler reads the result.
 absl::StatusOr<StepValue> TakeChildValue(const std::string& step, v1::StepValue* value);
 
 }  // namespace penstock::steps

@@ -25,6 +25,12 @@ absl::Status CreateAndAwait(StepCall& call, const std::function<absl::Status(v1:
   return call.AwaitSuccess();
 }
 
+absl::StatusOr<StepValue> TakeValueOrStop(StepCall& call) {
+  absl::StatusOr<StepValue> value = TakeChildValue(call.name(), call.step().mutable_result());
+  if (!value.ok()) return call.journal().connection.Halt(value.status());
+  return value;
+}
+
 void SetWaitTime(absl::Duration time, google::protobuf::Duration* out) {
   SetProto(std::max(time, absl::ZeroDuration()), out);
 }
@@ -92,7 +98,7 @@ absl::StatusOr<StepValue> TaskContext::CallChild(const std::string& name, NewTas
   RETURN_IF_ERROR(steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
     return steps::FillChild(std::move(child), journal->connection, request->mutable_call());
   }));
-  return steps::TakeChildValue(name, call.step().mutable_result());
+  return steps::TakeValueOrStop(call);
 }
 
 absl::StatusOr<SelectResult> TaskContext::Select(const std::string& name, std::vector<SelectCase> cases) {
@@ -104,7 +110,7 @@ absl::StatusOr<SelectResult> TaskContext::Select(const std::string& name, std::v
     return absl::OkStatus();
   };
   RETURN_IF_ERROR(steps::CreateAndAwait(call, fill));
-  ASSIGN_OR_RETURN(StepValue value, steps::TakeChildValue(name, call.step().mutable_result()));
+  ASSIGN_OR_RETURN(StepValue value, steps::TakeValueOrStop(call));
   SelectResult result{call.step().winner(), std::move(value), call.step().sender(), StopOnDecodeError(name)};
   for (const SelectCase& each : cases) {
     if (each.name == result.case_name && std::holds_alternative<SelectCase::OnSignal>(each.event)) {

@@ -52,7 +52,6 @@ TaskWait Summarize(const TaskExplanation& explanation, const std::set<TaskId>& u
       case Code::kNoWorker:
       case Code::kNoWorkerWithLabels:
       case Code::kNoWorkerWithRelease:
-      case Code::kNoWorkerWithRelease:
       case Code::kDeadLettered:
         if (explanation.state == TaskState::kAvailable) wait.missing_worker = reason.text;
         [[fallthrough]];
@@ -69,7 +68,6 @@ TaskWait Summarize(const TaskExplanation& explanation, const std::set<TaskId>& u
       case Code::kCircuitOpen:
       case Code::kSleep:
       case Code::kSignal:
-      case Code::kStopped:
       case Code::kStopped:
         wait.settled = true;
         wait.until = std::min(wait.until, reason.end_time.value_or(absl::InfiniteFuture()));

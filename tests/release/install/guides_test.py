@@ -24,7 +24,7 @@ BLOCK = re.compile(r"^ *```(\S*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 FOREIGN_NAMES = {
     *("Aborted", "AlreadyExists", "DeadlineExceeded", "FailedPrecondition", "InvalidArgument", "NotFound"),
     *("OutOfRange", "PermissionDenied", "Unauthenticated", "Unimplemented"),
-    *("CMAKE_PREFIX_PATH", "exec", "fork", "stdexcept", "thread_local", "wait_for"),
+    *("CMAKE_PREFIX_PATH", "exec", "fork", "stdexcept", "thread_local"),
 }
 
 
