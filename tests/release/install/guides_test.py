@@ -24,7 +24,7 @@ BLOCK = re.compile(r"^ *```(\S*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 FOREIGN_NAMES = {
     *("Aborted", "AlreadyExists", "DeadlineExceeded", "FailedPrecondition", "InvalidArgument", "NotFound"),
     *("OutOfRange", "PermissionDenied", "Unauthenticated", "Unimplemented"),
-    *("CMAKE_PREFIX_PATH", "exec", "fork", "stdexcept", "thread_local"),
+    *("CMAKE_PREFIX_PATH", "PENSTOCK_RELEASE", "PENSTOCK_RETIRING", "exec", "fork", "stdexcept", "thread_local"),
 }
 
 
