@@ -16,14 +16,15 @@ absl::Status UncalledStepError(const std::string& hint, const std::string& inste
 
 bool PassesGate(Journal& journal, const OpenStep& step, bool all_blocked) {
   if (journal.replayed) return true;
-  const History& history = journal.history;
   const v1::Step& stored = step.entry->step;
-  if (stored.has_origin()) return !history.HasUncalledOutcome(stored.origin().after_sequence());
-  const auto has_stored_outcome = [&](const OpenStep* other) {
+  if (stored.has_origin()) return !journal.history.HasUncalledOutcome(stored.origin().after_sequence());
+  const uint32_t loaded = journal.history.loaded();
+  const auto has_stored_outcome = [loaded](const OpenStep* other) {
     const uint32_t sequence = other->entry->step.sequence();
-    return sequence != 0 && sequence <= history.loaded();
+    return sequence != 0 && sequence <= loaded;
   };
-  journal.replayed = history.FirstUncalled() == nullptr && std::ranges::none_of(journal.open, has_stored_outcome) &&
+  journal.replayed = journal.history.FirstUncalled() == nullptr &&
+                     std::ranges::none_of(journal.open, has_stored_outcome) &&
                      (all_blocked || step.thread->seen == journal.seen);
   return journal.replayed;
 }
