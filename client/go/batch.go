@@ -38,8 +38,7 @@ func (b *batchCall) bottom(place int) (run Handler, ended func()) {
 		if err != nil {
 			return Payload{}, err
 		}
-		task.setContext(ctx)
-		self := &member{ctx: ctx, task: task, input: input, err: errGoexit} // unless it returns
+		self := &member{ctx: task.setContext(ctx), task: task, input: input, err: errGoexit} // unless it returns
 		joined := false
 		once.Do(func() {
 			joined = true

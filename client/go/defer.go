@@ -14,8 +14,8 @@ func Defer(ctx context.Context, name string, task NewTask) error {
 	ctx = context.WithoutCancel(ctx)
 	err := deferStep(ctx, name, task)
 	if parent := TaskFrom(ctx); err != nil && parent != nil && errors.Is(err, context.Cause(parent.context())) {
-		if origin := parent.journal().LateOrigin(errors.Is(err, ErrTaskCancelled)); origin != nil {
-			return deferAfterCancellation(ctx, parent, name, origin, task)
+		if request := parent.journal().LateRequest(ctx, name, errors.Is(err, ErrTaskCancelled)); request != nil {
+			return deferAfterCancellation(ctx, parent, request, task)
 		}
 	}
 	return err
@@ -41,17 +41,14 @@ func deferStep(ctx context.Context, name string, task NewTask) error {
 }
 
 // deferAfterCancellation bypasses the journal, which stops with the run. The broker accepts the step while the lease lasts.
-func deferAfterCancellation(ctx context.Context, parent *Task, name string, origin *pb.StepOrigin, task NewTask) error {
+func deferAfterCancellation(ctx context.Context, parent *Task, request *pb.ApplyStepRequest, task NewTask) error {
 	ctx, cancel := context.WithTimeout(ctx, stepCallTimeout)
 	defer cancel()
 	s := stepScope{task: parent, journal: parent.journal()}
-	spec, err := s.childSpec(ctx, name, task)
+	spec, err := s.childSpec(ctx, request.Name, task)
 	if err != nil {
 		return err
 	}
-	request := &pb.ApplyStepRequest{
-		TaskId: parent.ID, FencingToken: parent.FencingToken, Name: name, Origin: origin,
-		Action: &pb.ApplyStepRequest_Deferred{Deferred: spec},
-	}
+	request.Action = &pb.ApplyStepRequest_Deferred{Deferred: spec}
 	return fromStatus(parent.worker.call(ctx, "WorkflowService/ApplyStep", request, &pb.ApplyStepResponse{}))
 }

@@ -178,7 +178,7 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 			return
 		}
 		// User code called runtime.Goexit, as t.FailNow in a test does: this goroutine ends here.
-		err := task.flushReports(task.settleSteps(&panicError{errGoexit.message, string(debug.Stack())}))
+		err := task.flushReports(task.settleSteps(&panicError{message: errGoexit.message, stack: string(debug.Stack())}))
 		outcome := outcomeOf(Payload{}, err)
 		endSpan(spanFailure(outcome))
 		w.logHandlerFailure(ctx, one, outcome, err)
@@ -190,10 +190,8 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 		}
 	}()
 	var result Payload
+	durable.AllowSteps()
 	err := protect(func() (err error) {
-		if len(w.middleware) > 0 {
-			defer durable.RestoreSteps(durable.AllowSteps())
-		}
 		for i := len(w.middleware) - 1; i >= 0; i-- {
 			run = w.middleware[i](run)
 		}

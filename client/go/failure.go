@@ -17,8 +17,9 @@ import (
 
 // A panicError is what a handler's panic becomes.
 type panicError struct {
-	message string
-	stack   string
+	message   string
+	stack     string
+	isRuntime bool // the value was a runtime.Error
 }
 
 func (e *panicError) Error() string { return e.message }
@@ -38,7 +39,8 @@ var errGoexit = &panicError{message: "the handler ended its goroutine without re
 func protect(call func() error) (err error) {
 	defer func() {
 		if thrown := recover(); thrown != nil {
-			panicked := &panicError{panicText(thrown), string(debug.Stack())}
+			_, isRuntime := thrown.(runtime.Error)
+			panicked := &panicError{panicText(thrown), string(debug.Stack()), isRuntime}
 			err = panicked
 			if cause, ok := thrown.(error); ok && !wrapsEndlessly(cause, 0) && findError[runtime.Error](cause) == nil {
 				err = &thrownError{panicked, cause}

@@ -64,9 +64,10 @@ func Handle[In, Out any](worker *Worker, taskType string, handle func(ctx contex
 		if err != nil {
 			return Payload{}, err
 		}
-		task.setContext(ctx)
-		defer durable.RestoreSteps(durable.AllowSteps())
-		out, err := handle(ctx, task, in)
+		if len(worker.middleware) > 0 && !durable.AllowSteps() { // middleware has moved to its own goroutine
+			defer durable.RestoreSteps(false)
+		}
+		out, err := handle(task.setContext(ctx), task, in)
 		if err != nil {
 			return Payload{}, err
 		}

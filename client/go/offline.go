@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/bridge"
+	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
 )
@@ -91,6 +92,7 @@ func (r offlineRunner) BatchSize(spec *pb.TaskSpec) int {
 func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
 	w := NewWorker(r.worker.options)
 	w.handlers, w.middleware, w.backend = r.worker.handlers, r.worker.middleware, r.backend
+	defer durable.RestoreSteps(durable.AllowSteps()) // this goroutine belongs to the test
 	w.work(w.startOffline(r.ctx, deliveries))
 	w.mu.Lock()
 	w.waitUntil(session.Never, func() bool { return w.core.Running() == 0 })
@@ -111,9 +113,8 @@ func (testSupport) NewTask(ctx context.Context, delivery *pb.Delivery, backend b
 	run := w.startOffline(context.WithoutCancel(ctx), []*pb.Delivery{delivery})[0]
 	own := run.Value.(*taskContext)
 	own.task = newTask(w, run)
-	own.task.ctx = own
 	context.AfterFunc(ctx, func() { own.end(context.Cause(ctx)) })
-	return own, func(cause error) { own.end(cmp.Or(cause, context.Canceled)) }, w.takeReports
+	return own.task.setContext(own), func(cause error) { own.end(cmp.Or(cause, context.Canceled)) }, w.takeReports
 }
 
 func (testSupport) Flush(task *Task) (map[string]int64, error) {

@@ -123,6 +123,9 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 		switch decided.kind {
 		case reject:
 			failed.Reject, failed.Stop, failed.Step = true, decided.stop, decided.step
+			if decided.stop != 0 {
+				failed.Error.Type = "step"
+			}
 		case retryAfter:
 			failed.RetryAfter, failed.Cool = delay, cool
 		case snooze:

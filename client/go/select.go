@@ -35,6 +35,7 @@ type Selected struct {
 	Value  Payload // the signal's value or the child's result
 	Sender string  // the principal that sent the signal
 
+	step        string
 	undecodable func(error) error
 }
 
@@ -42,7 +43,7 @@ type Selected struct {
 // workflow stops. If a signal does not fit, it stops if the handler returns the error.
 func (s Selected) Decode(into any) error {
 	if needsUnavailable(s.Value.ContentType, into) {
-		return Reject(fmt.Errorf("the child of case %s completed, but %w", s.Case, ErrResultUnavailable))
+		return invalidStep(s.step, fmt.Errorf("the child of case %s completed, but %w", s.Case, ErrResultUnavailable))
 	}
 	if len(s.Value.Bytes) == 0 {
 		return nil
@@ -96,7 +97,7 @@ func Select(ctx context.Context, name string, cases Cases) (winner Selected, err
 		}
 		return s.create(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Select_{Select: action}})
 	}, func(_ stepScope, step *pb.Step) {
-		winner = Selected{step.Winner, payloadOf(step.Result), step.Sender, func(err error) error {
+		winner = Selected{step.Winner, payloadOf(step.Result), step.Sender, name, func(err error) error {
 			if _, isSignal := cases[step.Winner].(OnSignal); isSignal {
 				return undecodableSignal(name, err)
 			}

@@ -107,6 +107,7 @@ func TestADeferStepIsStoredAfterACancellation(t *testing.T) {
 	broker, worker := penstocktest.Start(t), newOrderWorker()
 	client, ctx := broker.Client(), t.Context()
 	durableTask.Handle(worker, func(run context.Context, task *penstock.Task, _ penstock.None) (any, error) {
+		_, _ = penstock.Step(run, "a", func(context.Context) (any, error) { return nil, errDeclined })
 		_, err := client.Cancel(ctx, task.ID, "")
 		<-run.Done()
 		return nil, errors.Join(err, penstock.Defer(run, "refund", Refund.With("r")), run.Err())
@@ -114,7 +115,7 @@ func TestADeferStepIsStoredAfterACancellation(t *testing.T) {
 	broker.Work(worker)
 	task := must(client.Wait(ctx, must(durableTask.Enqueue(ctx, client, penstock.None{}))(t)))(t)
 	steps := must(client.GetWorkflow(ctx, task.ID))(t).Steps
-	if len(steps) != 1 || steps[0].Kind != "defer" || must(Refund.Result(ctx, client, steps[0].TaskID))(t) != "refunded r" {
+	if len(steps) != 2 || !steps[0].Handled || steps[1].Kind != "defer" || must(Refund.Result(ctx, client, steps[1].TaskID))(t) != "refunded r" {
 		t.Errorf("got %+v", steps)
 	}
 }

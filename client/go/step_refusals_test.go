@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -45,19 +46,25 @@ func TestStepsThatCannotBeReplayedAreRefusedBeforeTheyStart(t *testing.T) {
 			_, err := penstock.Step(ctx, "outer", func(context.Context) (any, error) { return nil, s.step(ctx, "a", nil) })
 			return err
 		}},
-		"a deadline beyond the run timeout": {"Select with After", func(ctx context.Context, s *script) error {
-			ctx, cancel := context.WithTimeout(ctx, 48*time.Hour)
-			defer cancel()
-			return waitFor("a", "go")(ctx, s)
+		"a pulled iterator": {"iter.Pull", func(ctx context.Context, s *script) error {
+			next, stop := iter.Pull(func(yield func(error) bool) { yield(s.step(ctx, "a", nil)) })
+			defer stop()
+			err, _ := next()
+			return err
 		}},
-		"a deadline around a wait": {"Select with After", func(ctx context.Context, s *script) error {
-			ctx, cancel := context.WithTimeout(ctx, time.Minute)
-			defer cancel()
-			return waitFor("a", "go")(ctx, s)
+		"a cleared flag": {"SetPanicOnFault", func(ctx context.Context, s *script) error {
+			debug.SetPanicOnFault(false)
+			return s.step(ctx, "a", nil)
 		}},
+		"beside a branch that waits for its context": {"Parallel", inParallel(func(ctx context.Context, s *script) error {
+			return <-async(func() error { return s.step(ctx, "a", nil) })
+		}, func(ctx context.Context, _ *script) error {
+			<-ctx.Done()
+			return nil
+		})},
 	} {
 		t.Run(name, func(t *testing.T) {
-			expectScript(t, `rejected .*step "a": .*`+test.want+".*", "", untilReplay(test.handle, nil))
+			expectScript(t, `rejected step: .*step "a": .*`+test.want+".*", "", untilReplay(test.handle, nil))
 		})
 	}
 }
@@ -94,6 +101,60 @@ func TestStepsWorkInMiddlewareAndOnItsGoroutines(t *testing.T) {
 	})
 	runDurable(t, penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true}), worker, "completed 1", func(ctx context.Context) (any, error) {
 		return 1, penstock.Sleep(ctx, "nap", 0)
+	})
+}
+
+func TestTheFaultFlagDoesNotLeakBetweenTasksOrIntoTheApplication(t *testing.T) {
+	clearFlag := penstock.Define[none, bool]("orders", "clear")
+	for _, onOwnGoroutine := range []bool{false, true} {
+		worker := newOrderWorker()
+		clearFlag.Handle(worker, func(context.Context, *penstock.Task, none) (bool, error) { return debug.SetPanicOnFault(false), nil })
+		if onOwnGoroutine {
+			worker.Use(func(next penstock.Handler) penstock.Handler {
+				return func(ctx context.Context, task *penstock.Task) (result penstock.Payload, err error) {
+					leaked := <-async(func() error {
+						if result, err = next(ctx, task); debug.SetPanicOnFault(false) {
+							return errors.New("the flag is still set")
+						}
+						return nil
+					})
+					return result, errors.Join(err, leaked)
+				}
+			})
+		}
+		runDurable(t, penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true}), worker, "completed false", func(ctx context.Context) (any, error) {
+			if _, err := penstock.Call(ctx, "child", clearFlag, none{}); err != nil {
+				return nil, err
+			}
+			return penstock.Step(ctx, "body", func(context.Context) (bool, error) { return debug.SetPanicOnFault(false), nil })
+		})
+		if debug.SetPanicOnFault(false) {
+			t.Error("the test's goroutine has the flag")
+		}
+	}
+}
+
+func TestAStepWithAForeignContextStopsTheWorkflow(t *testing.T) {
+	detached := func(_ context.Context, s *script) error { return s.step(context.Background(), "a", nil) }
+	t.Run("new", func(t *testing.T) {
+		expectScript(t, "(?s)stopped invalid_step a: .*context of a handler.*", "", untilReplay(inSequence(callPack, detached), nil))
+	})
+	t.Run("stored", func(t *testing.T) {
+		expectEdit(t, "stopped mismatch a: .*context of a handler.*", "a", inOrder("a"), detached)
+	})
+}
+
+func TestAnUnavailableWinnerStopsTheWorkflow(t *testing.T) {
+	worker, lost := newOrderWorker(), penstock.Define[none, penstock.Payload]("orders", "lost")
+	lost.Handle(worker, func(context.Context, *penstock.Task, none) (penstock.Payload, error) {
+		return penstock.Payload{ContentType: "application/vnd.penstock.unavailable"}, nil
+	})
+	runDurable(t, penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true}), worker, "stopped invalid_step w: .*", func(ctx context.Context) (any, error) {
+		winner, err := penstock.Select(ctx, "w", penstock.Cases{"child": lost.With(none{})})
+		if err == nil {
+			err = winner.Decode(new(int))
+		}
+		return nil, err
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"google.golang.org/protobuf/types/known/apipb"
@@ -80,6 +82,35 @@ func TestAReplayThatDiffersStopsBeforeAnyNewStep(t *testing.T) {
 	}
 }
 
+func TestARuntimePanicStopsOnlyAResumedWorkflow(t *testing.T) {
+	bug := func(context.Context, *script) error { return []error{}[len(t.Name())] }
+	bugInBody := func(ctx context.Context, s *script) error {
+		_, err := penstock.Step(ctx, "a", func(ctx context.Context) (any, error) { return nil, bug(ctx, s) })
+		return err
+	}
+	deferral := func(ctx context.Context, _ *script) error { return penstock.Defer(ctx, "d", Refund.With("r")) }
+	const stopped, failed = "stopped mismatch m: .*index out of range.*roll back.*", "attempts_used_up panic: .*"
+	for name, test := range map[string]struct {
+		want     string
+		attempts int
+		handle   scriptHandler
+	}{
+		"in the handler":   {stopped, 2, inSequence(callPack, bug)},
+		"in a branch":      {stopped, 2, inSequence(callPack, inParallel(bug))},
+		"in a body":        {failed, 2, inSequence(callPack, bugInBody)},
+		"after bodies":     {failed, 2, inSequence(inOrder("a"), bug)},
+		"in the first run": {failed, 1, inSequence(deferral, bug)},
+		"another panic":    {failed, 2, inSequence(callPack, func(context.Context, *script) error { panic("broken") })},
+	} {
+		t.Run(name, func(t *testing.T) {
+			queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+			runDurable(t, queue, newOrderWorker(), test.want, func(ctx context.Context) (any, error) {
+				return nil, test.handle(ctx, &script{})
+			}, penstock.MaxAttempts(test.attempts))
+		})
+	}
+}
+
 func TestAReplayStopsIfAResultTypeLosesAField(t *testing.T) {
 	expectEdit(t, `stopped mismatch a: .*"Pages".*`, "", func(ctx context.Context, _ *script) error {
 		_, err := penstock.Step(ctx, "a", returning(Book{Pages: 3}))
@@ -118,6 +149,40 @@ func TestTheIteratorOfAMapCanCallSteps(t *testing.T) {
 		return err
 	}
 	expectScript(t, `completed "done"`, "acx", untilReplay(paged, inParallel(paged, inOrder("x"))))
+}
+
+func TestARetrySendsAMapAgainWhoseIteratorCallsSteps(t *testing.T) {
+	broker := penstocktest.Start(t, penstocktest.Options{Arguments: []string{"--limits.message", "256KiB", "--limits.payload", "64KiB", "--limits.result", "64KiB"}})
+	worker, s, flaky := newOrderWorker(), &script{}, penstock.Define[string, none]("orders", "flaky")
+	var fixed atomic.Bool
+	flaky.Handle(worker, func(_ context.Context, task *penstock.Task, _ string) (none, error) {
+		if *task.Parent.Index == 11 && !fixed.Load() {
+			return none{}, penstock.Reject(errDeclined)
+		}
+		return none{}, nil
+	})
+	var id atomic.Value
+	runDurable(t, broker, worker, "child_failed .*", func(ctx context.Context) (any, error) {
+		id.Store(penstock.TaskFrom(ctx).ID)
+		_, err := penstock.MapSeq2(ctx, "m", flaky, func(yield func(string, error) bool) {
+			for _, page := range "abcdefghijkl" {
+				if !yield(strings.Repeat("x", 30_000), s.step(ctx, string(page), nil)) {
+					return
+				}
+			}
+		})
+		return nil, err
+	})
+	fixed.Store(true)
+	must(0, broker.Client().RetryWorkflow(t.Context(), id.Load().(string), ""))(t)
+	var task *penstock.TaskInfo
+	eventually(func() bool {
+		task = must(broker.Client().Get(t.Context(), id.Load().(string)))(t)
+		return task.State.Finished() || task.Stop != nil
+	})
+	if task.State != penstock.Completed || s.effects != "abcdefghijkl" {
+		t.Errorf("got %s and %+v after %q", task.State, task.Stop, s.effects)
+	}
 }
 
 func waitFor(step, signal string) scriptHandler {

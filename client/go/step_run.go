@@ -212,7 +212,7 @@ func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Dura
 	running := s.StartBody(ctx, func(ctx context.Context) {
 		defer func() {
 			if failure.thrown = recover(); failure.thrown != nil {
-				failure.err = &panicError{panicText(failure.thrown), string(debug.Stack())}
+				failure.err = &panicError{message: panicText(failure.thrown), stack: string(debug.Stack())}
 			}
 		}()
 		value, failure.err = body(ctx)

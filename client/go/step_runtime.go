@@ -41,38 +41,28 @@ func (t *Task) journal() *durable.Journal {
 	return run.journal.Load()
 }
 
-func taskForSteps(ctx context.Context) (*Task, error) {
+func taskForSteps(ctx context.Context, step string) (*Task, error) {
 	task := TaskFrom(ctx)
 	if task == nil || ctx.Value(batchKey{}) != nil {
-		return nil, Reject(invalid("ctx", "a step needs the context of a handler; in a batch handler, pass BatchTask.Context"))
+		return nil, invalidStep(step, invalid("ctx", "a step needs the context of a handler; in a batch handler, pass BatchTask.Context"))
 	}
 	return task, nil
 }
 
+// invalidStep stops the workflow only if the handler returns it.
+func invalidStep(step string, err error) error {
+	return &decision{err: err, kind: reject, stop: pb.StopReason_STOP_REASON_INVALID_STEP, step: step}
+}
+
 // beginStep fails if no step may start with this context. Otherwise, the caller must call End.
 func beginStep(ctx context.Context, spec durable.Spec) (stepScope, error) {
-	task, err := taskForSteps(ctx)
+	task, err := taskForSteps(ctx, spec.Name)
 	if err != nil {
 		return stepScope{}, err
 	}
 	journal := task.journal()
-	task.mu.Lock()
-	given := orDefault(task.ctx, ctx)
-	task.mu.Unlock()
-	spec.HasDeadline, spec.Cancellable = addsDeadline(ctx, given), ctx.Done() != nil && ctx.Done() != given.Done()
 	call, err := journal.Begin(ctx, spec)
 	return stepScope{call, task, journal}, err
-}
-
-// addsDeadline reports whether a context has a deadline that the handler's own does not have.
-func addsDeadline(ctx, given context.Context) bool {
-	for { // another branch may restart the run timeout meanwhile
-		own, _ := given.Deadline()
-		deadline, limited := ctx.Deadline()
-		if again, _ := given.Deadline(); again.Equal(own) {
-			return limited && !deadline.Equal(own)
-		}
-	}
 }
 
 func (s stepScope) create(request *pb.ApplyStepRequest) error {
@@ -135,11 +125,26 @@ func (t *Task) settleSteps(returned error) error {
 	if ending.Failure != nil {
 		explained = explainFailure(returned, ending.Failure)
 	}
-	if decided := findError[*decision](explained); decided != nil && (decided.kind != reject || decided.stop != 0) {
+	decided := findError[*decision](explained)
+	if decided != nil && (decided.kind != reject || decided.stop == pb.StopReason_STOP_REASON_MISMATCH) {
 		return explained
+	}
+	if decided == nil && ending.Failure == nil {
+		explained = t.stopAtBug(returned)
 	}
 	text, _ := errorText(returned)
 	return cmp.Or(journal.CheckEnd(&text), explained)
+}
+
+// stopAtBug turns a runtime panic of a resumed workflow into a stop, because retries of a bad release would end in the cleanup.
+func (t *Task) stopAtBug(returned error) error {
+	step, onlyRuns := t.journal().LastStep()
+	panicked := findError[*panicError](returned)
+	if panicked == nil || !panicked.isRuntime || !t.run.Delivery.HasSteps || onlyRuns && t.run.Delivery.Spec.Parent == nil {
+		return returned
+	}
+	err := fmt.Errorf("penstock: step %q: the handler panicked after this step: %w; roll back or fix the code", step, returned)
+	return &decision{err: err, kind: reject, stop: pb.StopReason_STOP_REASON_MISMATCH, step: step}
 }
 
 // countStrayBodies treats the bodies that outlast the handler like a handler that has timed out.

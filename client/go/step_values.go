@@ -25,8 +25,7 @@ func decodeStored[T any](value *pb.StepValue) (T, error) {
 // decodeResult decodes the result of a body or a child, or stops the workflow.
 func decodeResult[T any](ctx context.Context, step string, value *pb.StepValue) (zero T, _ error) {
 	if needsUnavailable(value.GetContentType(), &zero) {
-		err := fmt.Errorf("a child of step %s completed, but %w", step, ErrResultUnavailable)
-		return zero, &decision{err: err, kind: reject, stop: pb.StopReason_STOP_REASON_INVALID_STEP, step: step}
+		return zero, invalidStep(step, fmt.Errorf("a child of step %s completed, but %w", step, ErrResultUnavailable))
 	}
 	result, err := decodeStored[T](value)
 	if err != nil {

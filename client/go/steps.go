@@ -75,7 +75,7 @@ func WaitForSignal[T any](ctx context.Context, name string, options ...SignalOpt
 // Patched guards a change to the steps of a handler. It is false for a workflow that has passed this point with code that
 // did not call it, and true for all others. Remove the call and the old path once no such workflow remains.
 func Patched(ctx context.Context, name string) (bool, error) {
-	task, err := taskForSteps(ctx)
+	task, err := taskForSteps(ctx, name)
 	if err != nil {
 		return false, err
 	}
@@ -86,7 +86,7 @@ func Patched(ctx context.Context, name string) (bool, error) {
 // Once a branch has failed, the others end at their next wait. Parallel returns the error or panic of the first listed branch
 // that failed, or ErrSuspended if the task is suspended. No step returns while any branch is outside a step.
 func Parallel(ctx context.Context, branches ...func(ctx context.Context) error) error {
-	task, err := taskForSteps(ctx)
+	task, err := taskForSteps(ctx, "(Parallel)")
 	if err != nil {
 		return err
 	}

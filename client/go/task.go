@@ -64,6 +64,7 @@ type Task struct {
 	run    *session.Run
 	mu     sync.Mutex
 	ctx    context.Context // of the handler, for follow-up tasks
+	scope  durable.Scope   // what ctx points to, which saves an allocation
 	next   []*pb.TaskSpec  // enqueued with the completion
 	bytes  int             // of those
 	stored int             // how many of those a checkpoint has stored
@@ -238,10 +239,16 @@ func (t *Task) enqueue(ctx context.Context, task NewTask, isCallers bool) error 
 	return err
 }
 
-func (t *Task) setContext(ctx context.Context) {
+// setContext takes the context after all middleware, and returns the one for the handler.
+func (t *Task) setContext(ctx context.Context) context.Context {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.ctx = ctx
+	scope := &t.scope
+	if scope.Context != nil { // middleware calls the handler again
+		scope = &durable.Scope{}
+	}
+	scope.Context, t.ctx = ctx, scope
+	return scope
 }
 
 func (t *Task) addFollowUp(ctx, caller context.Context, task NewTask) error {

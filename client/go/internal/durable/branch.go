@@ -6,12 +6,16 @@ import (
 	"time"
 )
 
-const misplaced = "steps cannot be nested or run on your own goroutines; call them in the handler or with the context of a branch of Parallel, or use Map or Select"
+const (
+	placeRemedy = "; call them in the handler or with the context of a branch of Parallel, or use Map or Select"
+	misplaced   = "steps cannot be nested or run on your own goroutines" + placeRemedy
+	unmarked    = "steps cannot run on your own goroutines, including that of iter.Pull, or after debug.SetPanicOnFault(false)" + placeRemedy
+)
 
 // AllowSteps marks the calling goroutine as one that runs a handler or a branch, and returns the argument for RestoreSteps.
 //
 // The mark is the runtime's only public flag per goroutine, which new goroutines do not inherit. Its own effect is that a
-// memory fault panics, as a nil dereference does.
+// memory fault panics, as a nil dereference does. The application can change the flag, so set it for each task.
 func AllowSteps() (previous bool) { return debug.SetPanicOnFault(true) }
 
 // RestoreSteps undoes AllowSteps.
@@ -27,6 +31,7 @@ func allowsSteps() bool {
 type branch struct {
 	parent    *branch
 	group     *group
+	scope     Scope // unused in the handler
 	cancel    context.CancelCauseFunc
 	call      *Call
 	forked    bool // it waits in Parallel
@@ -90,9 +95,12 @@ func (j *Journal) enter(b *branch, step string) error {
 	if err := j.admit(b); err != nil {
 		return err
 	}
-	if b.forked || b.exited || b.call != nil && !b.call.isIterating() || !j.options.AnyGoroutine && !allowsSteps() {
-		defer j.unwind(b)
+	defer j.unwind(b)
+	switch {
+	case b.forked || b.exited || b.call != nil && !b.call.isIterating():
 		return j.refuse(step, misplaced)
+	case !j.options.AnyGoroutine && !allowsSteps():
+		return j.refuse(step, unmarked)
 	}
 	return nil
 }
@@ -118,14 +126,15 @@ func (j *Journal) Parallel(ctx context.Context, count int, run func(ctx context.
 		return err
 	}
 	defer j.unwind(parent)
+	inherited, leave := j.scopeOf(ctx).inspect(ctx)
+	defer leave()
 	g := &group{branches: make([]branch, count), remaining: count, done: make(chan struct{})}
 	j.move(parent, func() { parent.forked = true })
 	j.running += count
 	for i := range g.branches {
 		b := &g.branches[i]
-		own := context.WithValue(ctx, branchKey{j}, b)
-		own, b.cancel = context.WithCancelCause(own)
-		b.parent, b.group, j.branches[b] = parent, g, true
+		b.scope.Context, b.cancel = context.WithCancelCause(context.WithValue(ctx, branchKey{j}, b))
+		b.scope.inherited, b.parent, b.group, j.branches[b] = inherited, parent, g, true
 		go func() {
 			err := onGoexit
 			defer func() {
@@ -134,7 +143,7 @@ func (j *Journal) Parallel(ctx context.Context, count int, run func(ctx context.
 				j.exit(b, err)
 			}()
 			AllowSteps()
-			err = run(own, i)
+			err = run(&b.scope, i)
 		}()
 	}
 	j.unlocked(func() { <-g.done })
@@ -142,8 +151,8 @@ func (j *Journal) Parallel(ctx context.Context, count int, run func(ctx context.
 		return j.ending.Halt
 	}
 	var result error
-	for _, b := range g.branches {
-		if b.abandoned {
+	for i := range g.branches {
+		if b := &g.branches[i]; b.abandoned {
 			result = ErrSuspended
 		} else if b.err != nil {
 			return b.err
@@ -181,7 +190,6 @@ func (j *Journal) exit(b *branch, err error) {
 func (j *Journal) dropRunningBranches() {
 	for b := range j.branches {
 		if b.isRunning() {
-			j.unwind(b)
 			defer j.exit(b, j.ending.Halt) // after the loop, because an exit can resume a parent
 		}
 	}

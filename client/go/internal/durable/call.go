@@ -14,7 +14,10 @@ import (
 	"penstock.internal/penstock/internal/shape"
 )
 
-const invalidName = `a name must have 1 to 256 bytes of UTF-8, without control characters or a leading "$"`
+const (
+	invalidName   = `a name must have 1 to 256 bytes of UTF-8, without control characters or a leading "$"`
+	timeoutRemedy = "; use Select with After, or SignalOptions.Timeout"
+)
 
 func isValidName(name string) bool {
 	return name != "" && len(name) <= 256 && name[0] != '$' && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
@@ -22,12 +25,10 @@ func isValidName(name string) bool {
 
 // A Spec is a step as the handler calls it.
 type Spec struct {
-	Name        string
-	Kind        pb.StepKind
-	Signal      string          // of a wait for one
-	Cases       []*pb.Step_Case // of a select; only signals have a type
-	HasDeadline bool            // the handler has put a timeout around the call
-	Cancellable bool            // the context can end before the handler's does
+	Name   string
+	Kind   pb.StepKind
+	Signal string          // of a wait for one
+	Cases  []*pb.Step_Case // of a select; only signals have a type
 }
 
 // A Call is one use of a step by the handler, from Begin to End. Only the calling goroutine may use it.
@@ -43,6 +44,9 @@ type Call struct {
 
 	journal *Journal
 	ctx     context.Context
+	scope   *Scope
+	timeout timeout
+	leave   func() // as Scope.inspect returns it
 	branch  *branch
 	outer   *Call // the fan-out whose iterator made this call
 	body    *Body // the last attempt
@@ -75,7 +79,8 @@ func (j *Journal) Begin(ctx context.Context, spec Spec) (*Call, error) {
 		return nil, err
 	}
 	origin := &pb.StepOrigin{AfterSequence: j.history.seen, Delay: durationpb.New(time.Since(j.history.seenTime))}
-	c := &Call{Spec: spec, journal: j, ctx: ctx, branch: b, outer: b.call, origin: origin, resume: make(chan error, 1)}
+	c := &Call{Spec: spec, journal: j, ctx: ctx, scope: j.scopeOf(ctx), branch: b, outer: b.call, origin: origin, resume: make(chan error, 1)}
+	c.timeout, c.leave = c.scope.inspect(ctx)
 	c.setHolding(true)
 	j.open = append(j.open, c)
 	j.move(b, func() { b.call = c })
@@ -89,7 +94,7 @@ func (j *Journal) Begin(ctx context.Context, spec Spec) (*Call, error) {
 		c.end()
 		return nil, err
 	}
-	j.used[c.Name] = true
+	j.used[c.Name], j.lastUsed = true, c.Name
 	c.retryAt = j.history.readTime.Add(c.Stored.GetRetryDelay().AsDuration())
 	c.unverified = c.Kind == pb.StepKind_STEP_KIND_MAP && !c.IsNew()
 	j.logsBeforeStep(c.Stored != nil)
@@ -107,11 +112,10 @@ func (c *Call) check() error {
 		return j.refuse(c.Name, "the name is used twice in one run; give each step its own name")
 	case !isValidName(c.Name):
 		return j.refuse(c.Name, invalidName)
-	case c.HasDeadline && c.isWait() && !hasEnded(stored):
-		return j.refuse(c.Name, "a context deadline cannot limit a wait, because it does not survive a suspension; use Select with After, or SignalOptions.Timeout")
-	case c.Cancellable && c.branch == j.root && c.isWait() && c.Kind != pb.StepKind_STEP_KIND_MAP && !hasEnded(stored):
-		// context.WithTimeout sets no deadline if the run timeout is earlier.
-		return j.refuse(c.Name, "outside Parallel, a wait cannot use a context with its own timeout or cancellation; pass the handler's context, and use Select with After, or SignalOptions.Timeout")
+	case c.timeout == ownDeadline && c.isWait() && !hasEnded(stored):
+		return j.refuse(c.Name, "a context deadline cannot limit a wait, because it does not survive a suspension"+timeoutRemedy)
+	case c.timeout == hiddenTimeout && c.isWait() && !hasEnded(stored):
+		return j.refuse(c.Name, "its context may have a timeout beyond the run timeout, which would never expire; pass the context of the handler or branch unchanged"+timeoutRemedy)
 	case stored == nil:
 	case stored.Kind != c.Kind:
 		return j.mismatch(c.Name, "it was stored as a "+shape.EnumText(c.Kind.Descriptor(), stored.Kind.Number())+" step"+remedy)
@@ -141,6 +145,18 @@ func (j *Journal) HasCalledStep() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return len(j.used) > 0
+}
+
+// LastStep returns the step that this run has called last, if any, and whether all stored steps are bodies.
+func (j *Journal) LastStep() (name string, onlyRuns bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, step := range j.history.steps {
+		if step.Kind != pb.StepKind_STEP_KIND_RUN {
+			return j.lastUsed, false
+		}
+	}
+	return j.lastUsed, true
 }
 
 // Apply stores an action and returns the step.
@@ -243,6 +259,7 @@ func (c *Call) end() {
 	}
 	j.cut = j.cut || !c.delivered && c.Kind != pb.StepKind_STEP_KIND_DEFER && j.ctx.Err() != nil
 	j.open = slices.DeleteFunc(j.open, func(other *Call) bool { return other == c })
+	c.leave()
 	c.setHolding(false)
 	j.move(c.branch, func() { c.branch.call = c.outer })
 	j.unwind(c.branch)

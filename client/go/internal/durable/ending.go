@@ -23,6 +23,9 @@ type Ending struct {
 func (j *Journal) halt(err error) error {
 	if j.ending.Halt == nil {
 		j.ending.Halt = err
+		for b := range j.branches {
+			j.unwind(b)
+		}
 		j.polls.interrupt()
 		j.notify()
 	}
@@ -79,15 +82,17 @@ func (j *Journal) stopped() error {
 	return nil
 }
 
-// LateOrigin returns the origin of a step that is stored after the run's context has ended. It returns nil if the run was
-// halted, or if another run could not reach that step before it starts a new one.
-func (j *Journal) LateOrigin(isLastRun bool) *pb.StepOrigin {
+// LateRequest returns the request, without an action, for a step that is stored after the run's context has ended. It
+// returns nil if the run was halted, or if another run could not reach that step before it starts a new one.
+func (j *Journal) LateRequest(ctx context.Context, name string, isLastRun bool) *pb.ApplyStepRequest {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.ending.Halt != nil || j.uncalled() != nil || j.cut && !isLastRun {
 		return nil
 	}
-	return &pb.StepOrigin{AfterSequence: j.history.seen}
+	request := &pb.ApplyStepRequest{Name: name, Origin: &pb.StepOrigin{AfterSequence: j.history.seen}}
+	j.describeRun(request, j.visibleFailures(j.branchOf(ctx)))
+	return request
 }
 
 // Close ends the waits and lets the bodies finish. matches reports whether the handler's error includes a given one.

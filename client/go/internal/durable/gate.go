@@ -103,8 +103,13 @@ func (c *Call) isDue(now moment) bool {
 	return !c.isRun() || c.ctx.Err() != nil || !now.draining && !c.retryAt.After(now.time)
 }
 
-// resolveMismatch handles a replay that cannot reach a stored step. It stops the workflow, unless a wait was renamed.
+// resolveMismatch handles a replay that cannot reach a stored step. It stops the workflow, unless a wait was renamed,
+// or a fan-out that a retry has reopened must send a page before its iterator can call that step.
 func (j *Journal) resolveMismatch(missing *pb.Step) {
+	if c := j.findCall(func(c *Call) bool { return c.parked && c.wantsTurn && c.unverified }); c != nil {
+		c.release(nil)
+		return
+	}
 	for _, c := range j.open {
 		if !c.parked || c.Kind != pb.StepKind_STEP_KIND_SIGNAL || c.Stored != nil || !c.wantsTurn {
 			continue
@@ -132,7 +137,7 @@ func (c *Call) canReplace(step *pb.Step) bool {
 func (j *Journal) stopAt(missing *pb.Step, detail string) error {
 	problem := "the replay did not call this stored step; roll back the code or guard the change with penstock.Patched, and keep clocks, random values and queries inside steps"
 	if len(j.failures) > 0 {
-		problem += "; pass errors that the handler compares with == or a type switch to penstock.RegisterErrors"
+		problem += "; a replayed error has only its scalar fields and causes; pass errors that the handler compares with == or a type switch to penstock.RegisterErrors"
 	}
 	return j.mismatch(missing.Name, problem+detail)
 }

@@ -81,6 +81,7 @@ type Journal struct {
 	holds     int              // other reasons to resume no call for now
 	movedTime time.Time        // when a branch last entered or left the library
 	used      map[string]bool
+	lastUsed  string
 	open      []*Call
 	bodies    map[*Body]bool
 	failures  []*Failure
@@ -144,12 +145,17 @@ func (j *Journal) call(ctx context.Context, step, method string, request, respon
 	return j.halt(j.host.Abort(err))
 }
 
-// apply sends a request and records its response. It releases the lock meanwhile.
-func (j *Journal) apply(ctx context.Context, request *pb.ApplyStepRequest, handled []*Failure) error {
+// describeRun adds the lease to a request, and the decisions of the handler that a replay must repeat.
+func (j *Journal) describeRun(request *pb.ApplyStepRequest, handled []*Failure) {
 	request.TaskId, request.FencingToken = j.delivery.TaskId, j.delivery.FencingToken
+	request.Patches = slices.Sorted(maps.Keys(j.patches.unstored))
 	for _, failure := range handled {
 		request.Handled = append(request.Handled, failure.Step)
 	}
+}
+
+// apply sends a request and records its response. It releases the lock meanwhile.
+func (j *Journal) apply(ctx context.Context, request *pb.ApplyStepRequest, handled []*Failure) error {
 	if run := request.GetRun(); run != nil && run.Error == nil {
 		j.keepOutput()
 	}
@@ -158,7 +164,7 @@ func (j *Journal) apply(ctx context.Context, request *pb.ApplyStepRequest, handl
 	if err := j.flushOutput(); err != nil {
 		return err
 	}
-	request.Patches = slices.Sorted(maps.Keys(j.patches.unstored))
+	j.describeRun(request, handled)
 	response := &pb.ApplyStepResponse{}
 	if err := j.call(ctx, request.Name, "ApplyStep", request, response); err != nil {
 		return err

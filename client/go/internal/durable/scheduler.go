@@ -109,6 +109,9 @@ func (j *Journal) interruptWait() bool {
 		inRetry := c.isRun() && step != nil && !hasEnded(step)
 		switch {
 		case !c.parked || c.committed:
+		case c.isWait() && cancelled && c.branch == j.root && !c.wantsTurn && c.scope.Err() == nil:
+			j.refuse(c.Name, "a timer or goroutine has cancelled this wait, which a replay cannot repeat"+timeoutRemedy)
+			return true
 		case c.isWait() && cancelled:
 			c.release(context.Cause(c.ctx))
 			return true
@@ -163,5 +166,5 @@ func (c *Call) isActive(now moment) bool {
 	if !c.parked {
 		return c.isInnermost()
 	}
-	return hasEnded(c.step()) || c.isInBackoff(now) && !now.draining && (c.HasDeadline || c.retryAt.Sub(now.time) <= shortBackoff)
+	return hasEnded(c.step()) || c.isInBackoff(now) && !now.draining && (c.timeout == ownDeadline || c.retryAt.Sub(now.time) <= shortBackoff)
 }
