@@ -99,6 +99,7 @@ class _Writer:
             if written.get(name) == OMITTED:
                 with contextlib.suppress(Exception):  # an unreadable response must not replace the step's error
                     written[name] = self._response(fields[name])
+        state["omitted"] = [name for name, value in written.items() if value == OMITTED and name[:1] != "_"]
         return {**state, "fields": [[name, value] for name, value in written.items() if value != OMITTED]}
 
     def _attribute(self, value: Any, depth: int) -> Any:

@@ -64,6 +64,11 @@ def restore(step: pb.Step) -> tuple[BaseException, str]:
     return error, problem
 
 
+def omitted_attributes(step: pb.Step) -> list[str]:
+    """Those that the error had in the run that stored it, and lacks in a replay."""
+    return list((_state_of(step).get("python") or {}).get("omitted", ()))
+
+
 def _state_of(step: pb.Step) -> dict[str, Any]:
     """Empty if an older library or another language has stored the failure."""
     try:

@@ -148,6 +148,8 @@ class Runtime(ABC):
                     with journal.lock:
                         journal.hint = f"the error of step {name!r} was not restored exactly: {problem}"
                         journal.history.require_successors(step)
+                elif omitted := failures.omitted_attributes(step):
+                    journal.hint = journal.hint or stops.lacks_attributes(name, omitted)
             if step.attempts and _is_retryable(error):
                 journal.finality.exhausted.add(name)
             raise self._noted(name, error)

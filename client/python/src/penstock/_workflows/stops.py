@@ -5,6 +5,7 @@ from __future__ import annotations
 from penstock._outcome import Outcome
 
 _ROLL_BACK = "roll back the code or fix it, and the workflow resumes"
+_GUARD = "roll back the code or guard the change with step.patched, and keep queries and clocks inside steps"
 
 
 def invalid_step(name: object, problem: str) -> Outcome:
@@ -25,8 +26,15 @@ def mismatch(name: str, problem: str, remedy: str = _ROLL_BACK) -> Outcome:
 
 
 def uncalled(name: str, instead: str, hint: str = "") -> Outcome:
-    advice = "roll back the code or guard the change with step.patched, and keep queries and clocks inside steps"
-    return mismatch(name, f"it is stored, but the replay {instead} without calling it", hint or advice)
+    return mismatch(name, f"it is stored, but the replay {instead} without calling it", hint or _GUARD)
+
+
+def lacks_attributes(name: str, attributes: list[str]) -> str:
+    """A hint for `uncalled`."""
+    return (
+        f"a replay of the error of step {name!r} has no {', '.join(attributes):.300}, because only scalars are stored; if the "
+        f"handler reads that, catch the error in the step's function and return what you need; otherwise {_GUARD}"
+    )
 
 
 def ended_early(name: str, outcome: Outcome, hint: str = "") -> Outcome:
