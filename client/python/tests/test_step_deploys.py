@@ -182,6 +182,43 @@ def test_the_step_limit_is_checked_before_the_function(worker: Worker, monkeypat
     assert "b" not in ran
 
 
+def test_the_step_limit_counts_a_result_on_its_way_to_the_broker(worker: Worker, monkeypatch: Any) -> None:
+    load, transmit, halt, ran = History.load, Journal._transmit, Journal.halt, list[str]()
+    sent, delayed = asyncio.Event(), list[Any]()
+
+    def load_with_one_step_left(self: History, response: Any) -> None:
+        response.history.steps_left = 1
+        load(self, response)
+
+    def delay_first_result(self: Journal, method: str, request: Any, receive: Any) -> None:
+        if method == "ApplyStep" and request.HasField("run") and not sent.is_set():
+            delayed.append(lambda: transmit(self, method, request, receive))
+            sent.set()
+            return
+        transmit(self, method, request, receive)
+        while delayed and ran == ["a", "b"]:
+            delayed.pop()()
+
+    def halt_and_store(self: Journal, outcome: Any) -> None:
+        halt(self, outcome)
+        while delayed:
+            delayed.pop()()
+
+    @worker.task("t")
+    async def handler(context: Context) -> None:
+        first = asyncio.create_task(context.astep.run("a", ran.append, "a"))
+        await sent.wait()
+        await context.astep.run("b", ran.append, "b")
+        await first
+
+    monkeypatch.setattr(History, "load", load_with_one_step_left)
+    monkeypatch.setattr(Journal, "_transmit", delay_first_result)
+    monkeypatch.setattr(Journal, "halt", halt_and_store)
+    with worker:
+        assert "step 'b': the task has reached the limit on steps" in death_of(start("t"))[1]
+    assert ran == ["a"]
+
+
 def test_a_step_with_one_attempt_runs_again_only_after_a_snooze(worker: Worker) -> None:
     answers = [penstock.Reject("declined"), penstock.Snooze(0)]
 

@@ -5,17 +5,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import gc
+import socket
 from collections.abc import AsyncIterator, Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 import pytest
 import uvloop
 
-from penstock import Context, Worker
+from penstock import Context, Worker, default_client
+from penstock._workflows import waits
 from penstock.testing import TestBroker
 from test_step_replay import echo, resume, start, states, tasks
-from worker_support import PATIENCE, death_of, stop_of
+from worker_support import PATIENCE, death_of, stop_of, until
 
 
 @pytest.fixture
@@ -92,7 +94,10 @@ def test_an_applications_loop_is_watched_and_then_left_as_it_was(has_factory: bo
     async def handler(context: Context) -> None:
         await TIMEOUTS["gather"](context.astep.wait_for_signal("go"))
 
+    created: list[str] = []
+
     def create_task(loop: Any, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
+        created.append(coroutine.__name__)
         return asyncio.Task(coroutine, loop=loop, **options)
 
     async def main() -> None:
@@ -103,20 +108,55 @@ def test_an_applications_loop_is_watched_and_then_left_as_it_was(has_factory: bo
         serving.cancel()
         await asyncio.wait([serving])
         assert loop.get_task_factory() is factory
-        assert not vars(loop).keys() & {"call_at", "call_soon", "run_in_executor"}
+        assert ("wait_for_signal" in created) == has_factory
+        assert not vars(loop).keys() & {"call_at", "call_soon", "create_task", "run_in_executor"}
 
     asyncio.run(main())
 
 
-def test_a_suspension_beside_an_awaited_timer_is_refused(worker: Worker) -> None:
+async def receive() -> None:
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        ours.setblocking(False)
+        await asyncio.get_running_loop().sock_recv(ours, 1)
+
+
+@pytest.mark.parametrize("other", [lambda: asyncio.sleep(3600), receive], ids=["timer", "io"])
+def test_a_suspension_beside_an_awaited_timer_or_io_is_refused(other: Callable[[], Any], worker: Worker) -> None:
     @worker.task("t")
     async def handler(context: Context) -> None:
-        await asyncio.gather(context.astep.wait_for_signal("go"), asyncio.sleep(3600))
+        await asyncio.gather(context.astep.wait_for_signal("go"), other())
 
     with worker:
         stop = stop_of(start("t"))
     assert (stop.reason, stop.step) == ("invalid_step", "go")
     assert "step.select" in stop.message
+
+
+@pytest.mark.parametrize("form", ["background", "group"])
+def test_io_that_is_awaited_instead_of_a_step_is_not_cut_off(
+    form: str, worker: Worker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    usage, response = waits.usage, Future[str]()
+
+    def respond_once_considered(*arguments: Any, **options: Any) -> waits.Usage:
+        if (result := usage(*arguments, **options)).patience and not response.done():
+            response.set_result("downloaded")
+        return result
+
+    @worker.task("t")
+    async def handler(context: Context) -> str:
+        async with asyncio.TaskGroup() as group:
+            abort = (group if form == "group" else asyncio).create_task(context.astep.wait_for_signal("abort"))
+            text = await asyncio.wrap_future(response)
+            abort.cancel()
+        return text
+
+    monkeypatch.setattr(waits, "usage", respond_once_considered)
+    with worker:
+        task = start("t")
+        until(lambda: default_client().get(task).state in ("blocked", "completed"))
+        assert default_client().get(task).state == "completed"
 
 
 def test_timers_of_middleware_functions_and_background_work_do_not_count(worker: Worker) -> None:

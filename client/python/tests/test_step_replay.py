@@ -222,6 +222,26 @@ def test_a_replay_that_cannot_restore_a_class_takes_no_other_path(worker: Worker
     assert "fallback" not in states(task)
 
 
+def test_a_replay_that_misses_an_attribute_of_an_error_names_it(worker: Worker) -> None:
+    def charge() -> None:
+        error = ValueError()
+        vars(error)["detail"] = {"code": "nsf"}
+        raise error
+
+    @worker.task("order")
+    def order(context: Context) -> None:
+        try:
+            context.step.run("charge", charge)
+        except ValueError as error:
+            context.step.run(vars(error)["detail"]["code"], int)
+        context.step.wait_for_signal("go")
+
+    with worker:
+        blocked_at(task := start("order"), "go")
+        default_client().signal(task, "go")
+        assert "the error of step 'charge' has no detail" in stop_of(task).message
+
+
 @in_both_styles
 def test_a_step_times_out_and_suspends_for_its_backoff(style: str, worker: Worker, penstock_broker: TestBroker) -> None:
     options: Any = {"max_attempts": 2, "initial_backoff": 600, "backoff_jitter": 0, "timeout": 0.01}
@@ -264,26 +284,6 @@ def test_a_timeout_that_cancels_a_function_wins_again_in_a_replay(worker: Worker
     with worker:
         resume(task := start("race"))
     assert log_of(task) == ["slow"]
-
-
-def test_the_race_marker_of_an_older_library_lets_its_timer_win_again(worker: Worker) -> None:
-    in_time: list[bool] = []
-
-    @worker.task("t")
-    async def handler(context: Context) -> None:
-        release = asyncio.Event()
-        slow = asyncio.create_task(context.astep.run("slow", release.wait))
-        await asyncio.wait([slow], timeout=0.2)
-        in_time.append(slow.done())
-        if len(in_time) == 1:
-            await context.astep.run("(lost race after 0)", int)
-        release.set()
-        await slow
-        await context.astep.wait_for_signal("go")
-
-    with worker:
-        resume(start("t"))
-    assert in_time == [False, False]
 
 
 def test_an_outcome_that_a_cancellation_overtakes_is_not_received(worker: Worker, monkeypatch: Any) -> None:

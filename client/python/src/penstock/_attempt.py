@@ -32,7 +32,9 @@ def run_on_thread(handler: BoundHandler, contexts: list[Context], loop: EventLoo
 def start_on_loop(handler: BoundHandler, contexts: list[Context]) -> asyncio.Task[list[Outcome]]:
     """The equivalent for a coroutine function, on the running loop."""
     run = _run_async_with_django if _django_connections.is_set_up() else _run_async
-    return asyncio.get_running_loop().create_task(run(handler, contexts), context=contextvars.Context())
+    loop = asyncio.get_running_loop()
+    # The method of the class, because the hook on the instance is only for the tasks that handlers create.
+    return type(loop).create_task(loop, run(handler, contexts), context=contextvars.Context())
 
 
 def run_inline(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
@@ -119,13 +121,12 @@ def _call(handler: BoundHandler, context: Context, loop: EventLoop) -> Outcome:
     positional, named = handler.arguments(context)
     value = handler.function(*positional, **named)
     while value is not None and hasattr(type(value), "__await__"):  # a coroutine function behind a plain decorator
-        value = loop.wait(_as_root(handler, context, value), [context])
+        value = loop.wait(_as_root(context, value), [context])
     return of_result(handler, context, value)
 
 
-async def _as_root(handler: BoundHandler, context: Context, call: Awaitable[Any]) -> Any:
+async def _as_root(context: Context, call: Awaitable[Any]) -> Any:
     thread, context._root = context._root, asyncio.current_task()
-    context._is_argument = handler.signature.wants_context
     try:
         return await call
     finally:
@@ -142,7 +143,7 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
         return await _batch.run_async(handler, contexts)
     context = contexts[0]
     running.set(context)
-    context._root, context._is_argument = asyncio.current_task(), handler.signature.wants_context
+    context._root = asyncio.current_task()
     outcome = raised = None
     try:
         if not handler.middleware and not _tracing.applies_to(context):
@@ -160,7 +161,7 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
     except BaseException as error:
         outcome, raised = of_error(error), error
     interrupted = context._interrupted
-    if context._scheduler is not None or context._branches is not None:
+    if context._scheduler is not None or (context._branches is not None and len(context._branches.live) > 1):
         await _close_steps(context)
     context._ended = True
     if context._output is not None:

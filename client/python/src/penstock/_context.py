@@ -103,7 +103,7 @@ class Context:
 
     _blocked_loop: asyncio.AbstractEventLoop | None  # set only by test helpers that call a handler from a coroutine
     _deadline: float  # set only when a step has restarted the run timeout
-    _is_argument: bool  # set only in an async handler: whether it takes this context, and so may well use steps
+    _is_argument: bool  # set only if the handler takes this context, and so may well use steps
     _variables: contextvars.Context  # set only in a batch
     _checkpoint_type: Any  # set only by read_checkpoint
     _repeatable: Iterator[Any] | None  # stored follow-up tasks, which the run may repeat until it reads its checkpoint

@@ -77,7 +77,10 @@ class Handler:
         if self.signature.decorated:
             count = context._delivery.spec.headers.get(POSITIONAL_HEADER, "")
             positional = self.signature.take_positional(named, int(count) if count.isdecimal() else 0)
-        return ((context, *positional), named) if self.signature.wants_context else (positional, named)
+        if not self.signature.wants_context:
+            return positional, named
+        context._is_argument = True
+        return (context, *positional), named
 
     def _on_unknown_fields(self, dropped: list[Dropped], prefix: str = "") -> None:
         rejects = self.unknown_fields == "reject"

@@ -1,4 +1,4 @@
-"""Records which of a handler's asyncio tasks await which, through the public methods of a task and its loop."""
+"""Records what the asyncio tasks of a handler wait for: each other, timers, locks and queues, or I/O."""
 
 from __future__ import annotations
 
@@ -6,21 +6,40 @@ import asyncio
 import functools
 import itertools
 import zlib
-from collections.abc import Callable, Container, Generator, Iterable, Mapping
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping
 from dataclasses import dataclass, field
 from types import FunctionType, MethodType
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal
 
 AnyTask = asyncio.Task[Any]
 TimerKind = Literal["sleep", "wait", "scope"]
 """wait: the timeout of `wait` or `as_completed`. scope: a timeout that cancels the code inside it."""
 
 
-class Timer(NamedTuple):
+@dataclass(eq=False, slots=True)
+class Timer:
     kind: TimerKind
-    handle: asyncio.Handle
-    deadline: float
+    task: AnyTask
+    delay: float
     serial: int
+    callback: Callable[..., object]
+    arguments: tuple[Any, ...]
+    handle: asyncio.Handle = field(init=False)
+    is_due: bool = False
+    has_fired: bool = False
+
+    @property
+    def is_pending(self) -> bool:
+        return not self.has_fired and not self.handle.cancelled()
+
+    @property
+    def can_fire(self) -> bool:
+        """A cancel scope of AnyIO ignores a call before its deadline."""
+        return self.is_due or not self.callback.__module__.startswith("anyio")
+
+    def fire(self) -> None:
+        self.has_fired = True
+        self.callback(*self.arguments)
 
 
 @dataclass(eq=False, slots=True)
@@ -34,6 +53,13 @@ class _Group:
     members: dict[AnyTask, None] = field(default_factory=dict)
     is_decided: bool = False
     """The owner has received a member's outcome, and may have stopped waiting for the others."""
+
+    @property
+    def has_body(self) -> bool:
+        """Whether the owner may run other code meanwhile, as in a `TaskGroup` block or an `as_completed` loop."""
+        if isinstance(holder := getattr(self.callback, "__self__", None), asyncio.TaskGroup):
+            return not getattr(holder, "_exiting", True)
+        return getattr(self.callback, "__qualname__", "").startswith(("as_completed.", "_AsCompletedIterator."))
 
     def leave(self, task: AnyTask) -> None:
         self.members.pop(task, None)
@@ -50,9 +76,12 @@ class Branch:
     groups: dict[object, _Group] = field(default_factory=dict)
     timers: list[Timer] = field(default_factory=list)
     executor_call: asyncio.Future[Any] | None = None
+    primitive: asyncio.Future[Any] | None = None
+    """Its latest wait for one of asyncio's locks, semaphores, events, conditions and queues."""
+    primitive_time: float = 0
 
-    def pending_timers(self, now: float) -> list[Timer]:
-        return [timer for timer in self.timers if timer.deadline > now and not timer.handle.cancelled()]
+    def pending_timers(self) -> list[Timer]:
+        return [timer for timer in self.timers if timer.is_pending]
 
     def awaited_groups(self) -> list[_Group]:
         """A decided group counts until the task starts a newer one, because `as_completed` shows no end."""
@@ -154,11 +183,15 @@ class Survey:
     timed: set[AnyTask] = field(default_factory=set)
     """A native timeout is around them."""
     busy: set[AnyTask] = field(default_factory=set)
-    """They have a pending timer or a call on a thread."""
+    """They wait for a timer, a thread or I/O."""
     opaque: set[AnyTask] = field(default_factory=set)
-    """They wait for I/O, a lock, a queue or an event, which asyncio does not tell apart."""
+    """They wait for a lock, a queue or an event, which any task may release."""
     unsure: set[AnyTask] = field(default_factory=set)
     """They wait for a group of tasks, or else like `opaque`, as in the body of a `TaskGroup`."""
+    rivals: list[Timer] = field(default_factory=list)
+    """The pending timers of the awaited tasks, in the order of their creation."""
+    primitive_time: float = 0
+    """When an awaited task last began to wait for a lock, a queue or an event."""
 
 
 class Branches:
@@ -177,23 +210,22 @@ class Branches:
         task = asyncio.current_task(self.root.get_loop())
         return None if task is None else self.live.get(task)
 
-    def add_timer(self, kind: TimerKind, handle: asyncio.Handle, deadline: float) -> None:
-        if (branch := self.current()) is not None:
-            timer = Timer(kind, handle, deadline, next(self.serials))
-            branch.timers = [*branch.pending_timers(self.root.get_loop().time()), timer]
-
     @property
     def is_sequential(self) -> bool:
         """Whether nothing but a step's outcome can move a handler that is in a step."""
-        timers = self.live[self.root].timers
-        return len(self.live) == 1 and self.is_complete and all(timer.handle.cancelled() for timer in timers)
+        return len(self.live) == 1 and self.is_complete and not self.live[self.root].pending_timers()
 
-    def survey(self, in_step: Container[object]) -> Survey:
-        survey, now = Survey(), self.root.get_loop().time()
-        live = [(task, branch) for task, branch in self.live.copy().items() if not task.done()]
-        awaits = {task: _inspect(task, branch, task in in_step, now, survey) for task, branch in live}
+    def survey(self, in_step: Collection[object]) -> Survey:
+        survey = Survey()
+        live = {task: branch for task, branch in self.live.copy().items() if not task.done()}
+        knows_all = self.is_complete and all(task in live for task in in_step)
+        awaits = {task: _inspect(task, branch, task in in_step, knows_all, survey) for task, branch in live.items()}
         survey.awaited = _closure([self.root], awaits)
         survey.timed = _closure(survey.timed, awaits)
+        for branch in filter(None, map(live.get, survey.awaited)):
+            survey.rivals += branch.pending_timers()
+            survey.primitive_time = max(survey.primitive_time, branch.primitive_time)
+        survey.rivals.sort(key=lambda timer: timer.serial)
         background = (
             task
             for task in awaits.keys() - itertools.chain.from_iterable(awaits.values())
@@ -203,9 +235,9 @@ class Branches:
         return survey
 
 
-def _inspect(task: AnyTask, branch: Branch, is_in_step: bool, now: float, survey: Survey) -> list[AnyTask]:
+def _inspect(task: AnyTask, branch: Branch, is_in_step: bool, knows_all: bool, survey: Survey) -> list[AnyTask]:
     """Adds the task to the survey's sets, and returns those that it awaits."""
-    timers = branch.pending_timers(now)
+    timers = branch.pending_timers()
     if is_in_step or branch.joins is not None:
         if any(timer.kind == "scope" for timer in timers):
             survey.timed.add(task)
@@ -221,9 +253,17 @@ def _inspect(task: AnyTask, branch: Branch, is_in_step: bool, now: float, survey
         # A timeout that is newer than another kind of group may be that of I/O between its outcomes.
         for group in fresh + [each for each in groups if timers[0].serial < each.serial]:
             survey.timed.update(group.members)
+    elif knows_all and _awaits_plain_future(task, branch) and all(group.has_body for group in groups):
+        survey.busy.add(task)
+        return []
     elif not fresh:
         (survey.unsure if groups else survey.opaque).add(task)
     return [member for group in groups for member in group.members]
+
+
+def _awaits_plain_future(task: AnyTask, branch: Branch) -> bool:
+    future = getattr(task, "_fut_waiter", None)  # asyncio has no public name for it
+    return type(future) is asyncio.Future and future is not branch.primitive
 
 
 def _closure(start: Iterable[AnyTask], awaits: Mapping[AnyTask, list[AnyTask]]) -> set[AnyTask]:

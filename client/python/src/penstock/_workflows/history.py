@@ -6,6 +6,8 @@ import heapq
 
 from penstock._proto import workflow_service_pb2 as pb
 
+MARKER = "(lost race "
+"""Starts the name of a step that records native timers. No handler calls it."""
 _KEPT_RESULT_MAX = 1 << 10
 
 
@@ -56,7 +58,9 @@ class History:
         self._note(response.history, complete=True)
         self._loaded_sequence = response.history.last_sequence
         self.patches.update(response.patches)
-        steps = [step for step in response.steps if step.name not in self._confirmed]
+        steps = [
+            step for step in response.steps if step.name not in self._confirmed and not step.name.startswith(MARKER)
+        ]
         self._uncalled = {step.name: step for step in steps if step.required}
         self._expected = [
             step for step in reversed(steps) if step.HasField("origin") and (step.required or _is_pending(step))
@@ -141,7 +145,12 @@ class History:
         if (step := self.steps.get(name)) is not None and _is_pending(step):
             earliest = self._last_unconfirmed(self._outcomes)
             return earliest is None or earliest.sequence > step.origin.after_sequence
-        return not self._uncalled and not (self._queue and self._queue[0][0] <= self._loaded_sequence)
+        return not self._uncalled and not self.has_stored_outcomes
+
+    @property
+    def has_stored_outcomes(self) -> bool:
+        """Whether an outcome from before this run is left to deliver."""
+        return bool(self._queue) and self._queue[0][0] <= self._loaded_sequence
 
     def missing_call(self, before: pb.Step | None) -> pb.Step | None:
         """Returns a step that an earlier run had called before this outcome, or a required one, that is uncalled."""

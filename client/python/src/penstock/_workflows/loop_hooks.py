@@ -1,8 +1,9 @@
-"""Wraps public methods of an event loop, to learn of the tasks, timers and callbacks of handlers."""
+"""Wraps methods of an event loop, to learn of the tasks, timers, waits and callbacks of handlers."""
 
 from __future__ import annotations
 
 import asyncio
+import asyncio.mixins
 import contextvars
 import threading
 import weakref
@@ -10,10 +11,12 @@ from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from typing import Any
 
+from penstock._clock import monotonic
 from penstock._context import Context
 from penstock._current import running
-from penstock._workflows.branches import Branches, Task, TimerKind
+from penstock._workflows.branches import Branch, Branches, Task, Timer, TimerKind
 from penstock._workflows.call import enclosing_step
+from penstock._workflows.task_factory import create_beside_factory
 
 Loop = asyncio.AbstractEventLoop
 
@@ -25,6 +28,10 @@ _TIMERS: dict[object, TimerKind] = {
     "async_timeout": "scope",
     "anyio._backends._asyncio": "scope",
 }
+
+# The base of asyncio's locks, semaphores, events, conditions and queues. They call `_get_loop` only in order to block.
+_Primitive: Any = asyncio.mixins._LoopBoundMixin
+_get_loop = _Primitive._get_loop
 
 _lock = threading.Lock()
 _hooks: weakref.WeakKeyDictionary[Loop, _Hooks] = weakref.WeakKeyDictionary()
@@ -61,53 +68,84 @@ async def without_exit(awaitable: Awaitable[Any]) -> Any:
         raise RuntimeError(f"a coroutine raised {error!r}") from error
 
 
+class _RecordingLoop:
+    """Tells the wait for a lock or a queue from one for I/O, whose future looks the same."""
+
+    def __init__(self, loop: Loop, branch: Branch) -> None:
+        self._loop, self._branch = loop, branch
+
+    def create_future(self) -> asyncio.Future[Any]:
+        self._branch.primitive, self._branch.primitive_time = self._loop.create_future(), monotonic()
+        return self._branch.primitive
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._loop, name)
+
+
+def _get_recording_loop(primitive: object) -> Any:
+    loop = _get_loop(primitive)
+    if (caller := _calling_handler(loop)) and caller._branches and (branch := caller._branches.current()):
+        return _RecordingLoop(loop, branch)
+    return loop
+
+
+def _ring(context: Context, timer: Timer) -> None:
+    timer.is_due = True
+    if context._scheduler is not None and not context._scheduler.journal.has_ended:
+        context._scheduler.on_timer(timer)
+    elif timer.is_pending:
+        timer.fire()
+
+
 class _Hooks:
     def __init__(self, loop: Loop, guard_exit: bool) -> None:
         self.users = 0
         self.undo = ExitStack()
         self._loop = loop
         self._guard_exit = guard_exit
-        self._factory: Any = loop.get_task_factory()
+        self._create_plain: Callable[..., asyncio.Task[Any]] = loop.create_task
         self._run_in_executor = loop.run_in_executor
-        loop.set_task_factory(self._create_task)
-        self.undo.callback(self._restore_factory)
+        self.undo.callback(_override(loop, "create_task", self._create_task))
         self.undo.callback(_override(loop, "run_in_executor", self._call_on_thread))
         # The standard loop implements `call_later` with `call_at`.
         for name in ("call_at",) if isinstance(loop, asyncio.BaseEventLoop) else ("call_at", "call_later"):
             self.undo.callback(_override(loop, name, self._timing(getattr(loop, name), name == "call_later")))
 
-    def _restore_factory(self) -> None:
-        if self._loop.get_task_factory() == self._create_task:
-            self._loop.set_task_factory(self._factory)
-
-    def _create_task(self, loop: Loop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
-        if running.get() is None:
-            return self._create_plain(loop, coroutine, options)
-        guarded = without_exit(coroutine) if self._guard_exit else coroutine
-        if (context := _calling_handler(loop)) is None or (branches := branches_of(context)) is None:
-            task = self._create_plain(loop, guarded, options)
-        elif self._factory is None or context._is_argument:
-            task = Task(branches, guarded, loop=loop, **options)
+    def _create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
+        if running.get() is None or not asyncio.iscoroutine(coro):
+            return self._create_plain(coro, **options)
+        guarded = without_exit(coro) if self._guard_exit else coro
+        if (context := _calling_handler(self._loop)) is None or (branches := branches_of(context)) is None:
+            task = self._create_plain(guarded, **options)
+        elif self._loop.get_task_factory() is None:
+            task = Task(branches, guarded, loop=self._loop, **options)
+        elif context._scheduler is not None or hasattr(context, "_is_argument"):
+            task = create_beside_factory(self._create_plain, branches, guarded, coro, options)
         else:
-            task, branches.is_complete = self._create_plain(loop, guarded, options), False
-        if guarded is not coroutine:  # it may be cancelled before its first step
+            task, branches.is_complete = self._create_plain(guarded, **options), False
+        if guarded is not coro:  # it may be cancelled before its first step
             unrecorded: Any = super(Task, task) if isinstance(task, Task) else task
-            unrecorded.add_done_callback(lambda _: coroutine.close())
-        return task
-
-    def _create_plain(self, loop: Loop, coroutine: Any, options: dict[str, Any]) -> asyncio.Task[Any]:
-        if self._factory is None:
-            return asyncio.Task(coroutine, loop=loop, **options)
-        task: asyncio.Task[Any] = self._factory(loop, coroutine, **options)
+            unrecorded.add_done_callback(lambda _: coro.close())
         return task
 
     def _timing(self, schedule: Callable[..., asyncio.Handle], is_relative: bool) -> Callable[..., asyncio.Handle]:
+        loop = self._loop
+
         def schedule_and_record(when: float, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
-            handle = schedule(when, callback, *args, context=context)
             kind = _TIMERS.get(getattr(callback, "__module__", None))
-            if kind and (caller := _calling_handler(self._loop)) and (branches := branches_of(caller)):
-                branches.add_timer(kind, handle, when + self._loop.time() if is_relative else when)
-            return handle
+            if (
+                kind is None
+                or (caller := _calling_handler(loop)) is None
+                or (kind == "sleep" and caller._branches is None)  # no task can call a step meanwhile
+                or (branches := branches_of(caller)) is None
+                or (task := asyncio.current_task(loop)) not in branches.live
+            ):
+                return schedule(when, callback, *args, context=context)
+            delay, branch = when if is_relative else when - loop.time(), branches.live[task]
+            timer = Timer(kind, task, delay, next(branches.serials), callback, args)
+            timer.handle = schedule(when, _ring, caller, timer, context=context)
+            branch.timers = [*branch.pending_timers(), timer]
+            return timer.handle
 
         return schedule_and_record
 
@@ -127,10 +165,13 @@ def install(loop: Loop, *, guard_exit: bool = False) -> Callable[[], None]:
             hooks.users -= 1
             if not hooks.users:
                 _hooks.pop(loop).undo.close()
+            if not _hooks:
+                _Primitive._get_loop = _get_loop
 
     with _lock:
         hooks = _hooks[loop] = _hooks.get(loop) or _Hooks(loop, guard_exit)
         hooks.users += 1
+        _Primitive._get_loop = _get_recording_loop
     return uninstall
 
 

@@ -23,12 +23,13 @@ from penstock._output.attribution import Attribution
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._times import set_duration, to_timedelta
 from penstock._workflows import stops, waits
-from penstock._workflows.branches import AnyTask, Survey
+from penstock._workflows.branches import AnyTask, Survey, Timer
 from penstock._workflows.call import Branch, Call, State, cancellations_of, enclosing_step
 from penstock._workflows.failures import cancellation, cancelled_after
-from penstock._workflows.history import has_ended
+from penstock._workflows.history import MARKER, has_ended
 from penstock._workflows.journal import Journal
 from penstock._workflows.loop_hooks import branches_of
+from penstock._workflows.races import Races
 from penstock._workflows.ticker import Ticker
 
 _log = logging.getLogger("penstock.worker")
@@ -43,7 +44,6 @@ _TIMEOUT_MARGIN = 1.0
 # After a halt: when the tasks that were waiting outside steps are cancelled, and when the handler's own is.
 _UNWIND_TIME = 0.5
 _UNWIND_TIME_MAX = 10.0
-_MARKER = "(lost race after "
 _PARKED: tuple[State, ...] = ("starting", "waiting", "draining")
 
 _creation = threading.Lock()
@@ -69,9 +69,10 @@ class Scheduler:
         self._context, self._lock = context, self.journal.lock
         self._history, self._finality = self.journal.history, self.journal.finality
         self._ticker = Ticker(self._lock, self._tick, context)
+        self._races = Races(self.journal)
         self._calls: dict[str, Call] = {}
         self._in_state: dict[State, dict[Call, None]] = {state: {} for state in get_args(State)}
-        self._unsent: set[Call] = set()  # new steps that have started, and that the broker has yet to hear of
+        self._new: set[Call] = set()  # new steps that have started, which `steps_left` may not count yet
         self._abandoned: list[Call] = []  # whose cancellation has yet to be stored
         self._has_abandoned = False  # since the last outcome
         self._has_renamed = False
@@ -134,6 +135,12 @@ class Scheduler:
                 "in the handler, and start the handler's threads with pool.submit(contextvars.copy_context().run, function)",
             )
 
+    def on_timer(self, timer: Timer) -> None:
+        """A native timer of the handler fires like an outcome: when all branches are blocked."""
+        with self._lock:
+            self._races.due.append(timer)
+            self._ticker.request()
+
     def close(self) -> Future[None]:
         """Starts no further step. The future finishes when the steps in flight are stored."""
         with self._lock:
@@ -170,6 +177,7 @@ class Scheduler:
             call = self._calls[name] = Call(name, kind, branch, origin, cancellations_of(branch))
             self._in_state[call.state][call] = None
             self._history.call(name)
+            self._races.on_call(branch)
         try:
             yield call
         except BaseException as error:
@@ -180,7 +188,7 @@ class Scheduler:
         finally:
             with self._lock:
                 del self._calls[name], self._in_state[call.state][call]
-                self._unsent.discard(call)
+                self._new.discard(call)
                 self._has_abandoned |= call.state != "resumed"
                 self._progress_time = monotonic()
                 self.wake()
@@ -211,7 +219,8 @@ class Scheduler:
         with self._lock:
             self.set_state(call, "starting")
             admission = call.resumption
-            if self._is_alone(call) and not self._abandoned and self._history.admits(call.name):
+            is_settled = not self._abandoned and self._races.is_stored
+            if self._is_alone(call) and is_settled and self._history.admits(call.name):
                 self._start(call, Survey())
             else:
                 self.wake()
@@ -226,7 +235,6 @@ class Scheduler:
         with self._lock:
             if not request.HasField("run"):
                 request.handled.extend(self._finality.unreported())
-            self._unsent.discard(call)
             call.request = self.journal.apply(request)
             return call.request
 
@@ -268,6 +276,8 @@ class Scheduler:
 
     def wake(self) -> None:
         with self._lock:
+            if self._races.due:
+                self._ticker.request()
             if self._context.cancelled:
                 self._unwind()
             elif self.journal.has_ended or self._abandoned or self._any(*_PARKED):
@@ -278,7 +288,10 @@ class Scheduler:
 
     def _tick(self) -> None:
         try:
-            if (delay := self._end() if self.journal.has_ended else self._advance()) < math.inf:
+            delay = self._end() if self.journal.has_ended else self._advance()
+            if delay and self._races.due:
+                delay = min(delay, self._fire_timers())
+            if delay < math.inf:
                 self._ticker.request(delay)
         except Cancelled:  # a child process raises it from a signal handler
             raise
@@ -294,12 +307,32 @@ class Scheduler:
         if admitted := [call for call in self._in_state["starting"] if self._history.admits(call.name)]:
             if any(call.is_cancelling for call in self._in_state["body"]) and self._stalled() < _GRACE:
                 return _POLL_INTERVAL_MIN
+            if not self._races.store():
+                return math.inf
             survey = self._survey()
             for call in admitted:
                 self._start(call, survey)
             return math.inf
         step = self._history.peek()
         return self._wait_for_broker() if step is None else self._pass_on(step)
+
+    def _fire_timers(self) -> float:
+        races = self._races
+        rivals = self._survey().rivals if self._calls and not self.journal.has_ended else []
+        held = set(rivals) if self._stalled() < _GRACE_WHILE_BUSY and self._outcome_goes_first() else set()
+        ready = [each for each in races.due if each not in held]
+        races.due = [each for each in races.due if each in held]
+        for timer in ready:
+            if timer.is_pending:
+                races.fire(timer, rivals)
+        return 0 if ready else _POLL_INTERVAL_MAX
+
+    def _outcome_goes_first(self) -> bool:
+        history = self._history
+        if self._any("resumed") or (self._any(*_PARKED) and (step := history.peek()) and self._races.precedes(step)):
+            return True
+        is_replaying = history.has_stored_outcomes if history.is_loaded else self._context._delivery.has_steps
+        return bool(is_replaying and (self.journal.in_flight or self._holders or self._any("checking", "active")))
 
     def _survey(self) -> Survey:
         return Survey() if (branches := branches_of(self._context)) is None else branches.survey(self.in_step)
@@ -315,12 +348,14 @@ class Scheduler:
         is_new = call.name not in self._history.steps
         if self.journal.has_ended or self._refuse_timeout([call], survey):
             return
-        if is_new and self._history.steps_left <= len(self._unsent):
+        if self._history.steps_left <= len(self._new):
+            self._new = {each for each in self._new if each.name not in self._history.steps}
+        if is_new and self._history.steps_left <= len(self._new):
             problem = "the task has reached the limit on steps; use step.map, or continue in a follow-up task"
             self.journal.halt(stops.invalid_step(call.name, problem))
             return
         if is_new:
-            self._unsent.add(call)
+            self._new.add(call)
         self._finality.on_starting(call, (survey.busy | survey.opaque) - self.in_step)
         self._resume(call, "active")
 
@@ -374,6 +409,10 @@ class Scheduler:
         return False
 
     def _pass_on(self, step: pb.Step) -> float:
+        if not self._races.load():
+            return math.inf
+        if (delay := self._repeat_timers(step)) is not None:
+            return delay
         call = self._calls.get(step.name)
         if call is not None and call.state != "waiting":
             return math.inf
@@ -382,8 +421,6 @@ class Scheduler:
         if delay := self._hold_for_replay(step):
             return delay
         if call is None:
-            if self._awaits_marked_timer(step):
-                return _POLL_INTERVAL_MIN
             self._history.pop()
             return 0
         if not step.result_omitted:
@@ -392,13 +429,23 @@ class Scheduler:
             self.journal.load_results(step.name)
         return math.inf
 
-    def _awaits_marked_timer(self, step: pb.Step) -> bool:
-        """Older libraries stored a marker when a native timer had beaten a step, at most `origin.delay` into the wait."""
-        limit = to_timedelta(step.origin.delay).total_seconds() + _POLL_INTERVAL_MIN
-        if not step.name.startswith(_MARKER) or self._stalled() > limit:
-            return False
-        survey = self._survey()
-        return not survey.busy.isdisjoint(survey.awaited)
+    def _repeat_timers(self, step: pb.Step) -> float | None:
+        """Returns None once the timers that preceded this outcome in an earlier run have fired."""
+        if self._races.precedes(step):
+            survey, patience = self._survey(), _GRACE_WHILE_BUSY
+            if (timer := self._races.next_timer(step, survey.rivals)) is not None:
+                if not timer.can_fire:
+                    return _POLL_INTERVAL_MAX
+                self._progress_time = monotonic()
+                self._races.fire(timer, survey.rivals)
+                return 0
+        elif self._history.has_stored_outcomes and (
+            marker := self._history.steps.get(f"{MARKER}after {self._history.received})")
+        ):  # of an older library, which tells only that a timer has won within this time
+            survey, patience = self._survey(), to_timedelta(marker.origin.delay).total_seconds() + _POLL_INTERVAL_MIN
+        else:
+            return None
+        return _POLL_INTERVAL_MIN if self._stalled() < patience and survey.busy & survey.awaited else None
 
     def _deliver(self, call: Call, step: pb.Step) -> None:
         history, log = self._history, self.journal.log
@@ -408,6 +455,7 @@ class Scheduler:
             else:
                 self._finality.on_delivered(call, step.sequence)
         log.on_waiting()
+        self._races.on_outcome(step)
         history.pop()
         call.received_before = history.received
         history.received = max(history.received, step.sequence)
@@ -430,10 +478,16 @@ class Scheduler:
         listed = [call for call in usage.calls if call.takes_signal]
         working = self._any("body") or (backoff <= _LOCAL_BACKOFF_MAX and not self._any("draining"))
         time_left = self._context.time_left - _TIMEOUT_MARGIN
-        is_due = self._stalled() >= usage.patience or (time_left <= 0 and usage.is_doubt)
+        is_due = self._stalled() >= usage.patience
+        if usage.is_doubt:  # a stream of data may keep setting an event
+            is_due = time_left <= 0 or (is_due and monotonic() - survey.primitive_time >= usage.patience)
         ending = not working and (is_due or self._any("draining"))
         handled = []
+        if ending and not usage.is_refused:
+            self._races.on_suspending()
         if listed or ending:
+            if not self._races.store():
+                return backoff
             self._finality.on_waiting(() if ending else (survey.busy | survey.opaque) - self.in_step)
             handled = self._finality.unreported()
         poll = (self._history.seen, listed, self.journal.applied)

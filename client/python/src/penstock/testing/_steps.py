@@ -8,6 +8,7 @@ from typing import Any
 
 from penstock._outcome import Limits
 from penstock._proto import workflow_service_pb2 as pb
+from penstock._workflows.history import MARKER
 from penstock.testing._output import RecordedOutput
 
 _MAX_ATTEMPTS = 20
@@ -69,7 +70,7 @@ class MemorySteps:
         )
 
     def _first_step(self, task_id: str) -> str:
-        steps = self._steps.get(task_id, {}).values()
+        steps = (step for step in self._steps.get(task_id, {}).values() if not step.name.startswith(MARKER))
         return next((step.name for step in steps if step.sequence and not _runs_again(step)), "")
 
     def _apply_step(self, request: pb.ApplyStepRequest) -> pb.ApplyStepResponse:
