@@ -80,7 +80,7 @@ def crash_once(context: Context) -> None:
 
 def approve(context: Context) -> None:
     context.emit("before")
-    context.report_cost(tokens=7)
+    context.report_cost({"tokens": 7})
     context.step.run("write", context.emit, "inside")
     context.step.wait_for_signal("go")
     context.emit("after")

@@ -309,9 +309,9 @@ class Context:
         """
         return (self._output or self._open_output()).emit(value)
 
-    def report_cost(self, /, **amounts: int) -> None:
+    def report_cost(self, costs: Mapping[str, int] | None = None, /, **amounts: int) -> None:
         """Corrects throttles with what this run has really used, as in `tokens=830`. Calls add up and never block."""
-        if amounts := checked_costs(amounts, "report_cost"):
+        if amounts := checked_costs({**(costs or {}), **amounts}, "report_cost"):
             self._open_output().count_cost(amounts)
             if (scheduler := self._durable_scheduler()) is not None:
                 scheduler.report_cost(amounts)
