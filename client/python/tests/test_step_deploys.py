@@ -103,6 +103,40 @@ def test_a_running_wait_with_other_signals_stops(kind: str, worker: Worker) -> N
         assert stop_of(task).step == "a"
 
 
+def test_a_bug_after_the_last_step_stops_a_resumed_workflow_and_a_fix_resumes_it(worker: Worker) -> None:
+    receipt: dict[str, str] = {}
+
+    @worker.task("t")
+    def handler(context: Context) -> str:
+        context.step.defer("refund", echo, "")
+        context.step.wait_for_signal("go")
+        return receipt["currency"]
+
+    with worker:
+        blocked_at(task := start("t"), "go")
+        default_client().signal(task, "go")
+        stop = stop_of(task)
+        receipt["currency"] = "EUR"
+        assert task.wait(PATIENCE) == "EUR"
+    assert (stop.reason, stop.step) == ("mismatch", "go")
+    assert "KeyError: 'currency'" in stop.message
+
+
+@pytest.mark.parametrize("case", ["first_run", "only_functions", "in_step", "other_class"])
+def test_other_errors_after_the_last_step_use_up_the_attempts(case: str, worker: Worker) -> None:
+    @worker.task("t")
+    def handler(context: Context) -> None:
+        context.step.run("first", int)
+        if case != "only_functions":
+            context.step.sleep("nap", 0)
+        if case == "in_step":
+            context.step.run("lookup", dict[str, int]().__getitem__, "key")
+        raise ValueError if case == "other_class" else KeyError
+
+    with worker:
+        death_of(start("t", max_attempts=1 if case == "first_run" else 2))
+
+
 def test_a_replay_whose_payload_does_not_decode_stops(worker: Worker) -> None:
     payloads = [b"{}"]
 

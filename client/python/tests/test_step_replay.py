@@ -233,13 +233,15 @@ def test_a_replay_that_misses_an_attribute_of_an_error_names_it(worker: Worker) 
         try:
             context.step.run("charge", charge)
         except ValueError as error:
-            context.step.run(vars(error)["detail"]["code"], int)
+            context.step.run(error.detail["code"], int)  # type: ignore[attr-defined]
         context.step.wait_for_signal("go")
 
     with worker:
         blocked_at(task := start("order"), "go")
         default_client().signal(task, "go")
-        assert "the error of step 'charge' has no detail" in stop_of(task).message
+        message = stop_of(task).message
+    assert "the error of step 'charge' has no detail" in message
+    assert "no attribute 'detail'; only the scalar attributes of a step's error are stored" in message
 
 
 @in_both_styles

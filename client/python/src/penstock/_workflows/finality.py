@@ -88,6 +88,9 @@ class Finality:
                 pending += [error.__cause__, *(part for part in parts if isinstance(part, BaseException))]
         return found
 
+    def is_from_step(self, error: object) -> bool:
+        return isinstance(error, BaseException) and bool(self._failures_in(error))
+
     def overrides_suspension(self, error: BaseException | None) -> bool:
         """A waiting branch must not hide that the function of a concurrent step has failed."""
         failures = self._failures_in(error).items()

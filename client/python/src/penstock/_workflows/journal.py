@@ -205,6 +205,8 @@ class Journal:
             self.log.flush()
             if self.outcome is not None and not (self.outcome.steps and self.finality.overrides_suspension(raised)):
                 return self.outcome
+            if isinstance(raised, AttributeError) and self.finality.is_from_step(raised.obj):
+                outcome.message += "; only the scalar attributes of a step's error are stored"
             if (name := self._overdue_step()) and not self.context.cancelled:
                 return stops.ended_early(name, outcome, self.hint)
             if outcome.kind == "done" and (name := self._unfinished_step()):
@@ -213,7 +215,21 @@ class Journal:
                     "step or cancel its asyncio task, or use context.enqueue for work that outlives the handler"
                 )
                 return Outcome("retry", error_type="step", message=message, surprise=True)
+            if outcome.kind == "retry" and (name := self._step_before_bug(raised)):
+                return stops.broken(name, outcome)
             return outcome if outcome.stop else self.finality.judge(outcome, raised)
+
+    def _step_before_bug(self, raised: BaseException | None) -> str:
+        """A bug in a new release must not fail a resumed workflow, whose cleanup a rollback could not undo."""
+        context, steps = self.context, self.history.steps.values()
+        if context.cancelled or not context._delivery.has_steps:
+            return ""
+        if not stops.is_programming_error(raised) or self.finality.is_from_step(raised):
+            return ""
+        if context.parent is None and all(step.kind == pb.STEP_KIND_RUN for step in steps):
+            return ""
+        called = (step for step in steps if step.name in self.history.called)
+        return max(called, key=lambda step: step.sequence, default=pb.Step()).name
 
     def _overdue_step(self) -> str:
         if not self.history.is_loaded:

@@ -29,6 +29,18 @@ def uncalled(name: str, instead: str, hint: str = "") -> Outcome:
     return mismatch(name, f"it is stored, but the replay {instead} without calling it", hint or _GUARD)
 
 
+def is_programming_error(error: BaseException | None) -> bool:
+    if isinstance(error, BaseExceptionGroup):
+        return all(map(is_programming_error, error.exceptions))
+    return type(error) in (TypeError, AttributeError, KeyError, IndexError, NameError, UnboundLocalError)
+
+
+def broken(name: str, outcome: Outcome) -> Outcome:
+    stop = mismatch(name, f"the handler's code failed after it ({outcome.error_type}: {outcome.message})")
+    stop.detail, stop.error = outcome.detail, outcome.error
+    return stop
+
+
 def lacks_attributes(name: str, attributes: list[str]) -> str:
     """A hint for `uncalled`."""
     return (
