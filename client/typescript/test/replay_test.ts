@@ -134,6 +134,75 @@ test("a failure that waits in allSettled is retried despite a sibling's later st
   assert.equal(calls, 2);
 });
 
+for (const when of ['at once', 'after I/O']) {
+  test(`a failure that waits in allSettled is retried if its branch first reads task.step ${when}`, async (t) => {
+    let calls = 0;
+    const { task } = await start(t, async (context) => {
+      const run = async (name: string, body: () => unknown) => {
+        if (when === 'after I/O') await setTimeout(1);
+        return context.step.run(name, body);
+      };
+      const sibling = async () => {
+        await run('first', () => until(async () => (await stateOf(context.id, 'flaky')) === 'failed'));
+        await run('second', () => 2);
+      };
+      const flaky = async () => void (await run('flaky', () => assert.equal(++calls, 2)));
+      for (const each of await Promise.allSettled([flaky(), sibling()])) if ('reason' in each) throw each.reason;
+    });
+    await task.result();
+    assert.equal(calls, 2);
+  });
+}
+
+test('a caught failure is final if a function first reads task.step after I/O', async (t) => {
+  const effects: string[] = [];
+  const { task, answer } = await start(t, async (context) => {
+    const ship = async () => {
+      await setTimeout(1);
+      await context.step.run('ship', () => (effects.push('ship'), assert.fail()));
+    };
+    try {
+      await ship();
+    } catch {
+      await context.step.run('refund', () => effects.push('refund'));
+    }
+    await context.step.waitForSignal('go');
+  });
+  await answer('go');
+  await task.result();
+  assert.deepEqual(effects, ['ship', 'refund']);
+});
+
+test('a wait does not suspend a branch that began before the first use of task.step', async (t) => {
+  const { task } = await start(t, async (context) => {
+    const asks = async () => {
+      await until(() => stateOf(context.id, 'approved'));
+      await context.step.run('ask', () => client.signal(context.id, 'approved', 7));
+    };
+    const waits = async () => (await setTimeout(1), await context.step.waitForSignal('approved'));
+    return (await Promise.all([asks(), waits()]))[1].value;
+  });
+  assert.equal(await task.result(), 7);
+});
+
+test('waits that share a callback are no race, and no source text is read', async (t) => {
+  const toString = t.mock.method(Function.prototype, 'toString');
+  const listen = (waits: Promise<unknown>[], callback: () => void) => waits.forEach((wait) => void wait.then(callback));
+  const { task, answer } = await start(t, async ({ step }) => {
+    let count = 0;
+    await Promise.race([step.run('a', () => 1), step.sleep('limit', '1h')]);
+    listen([step.waitForSignal('one'), step.waitForSignal('two')], () => void Promise.resolve(count++));
+    await step.waitForSignal('go');
+    return count;
+  });
+  for (const name of ['one', 'two']) {
+    await answer(name);
+    await until(async () => (await stateOf(task.id, name)) === 'completed');
+  }
+  await answer('go');
+  assert.deepEqual([await task.result(), toString.mock.callCount()], [2, 0]);
+});
+
 test('a replay stops if an error that cannot be restored leads it elsewhere', async (t) => {
   const reason = Symbol('reason');
   const { task, answer } = await start(t, async ({ step }) => {

@@ -38,6 +38,14 @@ test('a sandboxed handler is released between two steps of a drain', async (t) =
   assert.equal((await client.get(task)).state, 'available');
 });
 
+test('a new sandbox process tracks a durable handler from its start', async (t) => {
+  const { worker, queue } = makeWorker(t, {
+    sandbox: { module: join(__dirname, 'programs/durable_app.js'), maxTasks: 1 },
+  });
+  worker.handle('races', () => assert.fail('not in the sandbox'), { sandboxed: true }).start();
+  assert.equal(await (await client.enqueue(queue, 'races')).result(), 1);
+});
+
 for (const catches of [true, false]) {
   test(`the tasks of a batch suspend and fail separately if its handler ${catches ? 'catches' : 'throws'}`, async (t) => {
     const { worker, queue } = makeWorker(t);

@@ -15,6 +15,8 @@ export class SandboxPool {
   private readonly all = new Set<Child>();
   private readonly idle = new Set<Child>();
   private readonly busy = new Set<Child>();
+  /** Passes `Executor.durableTypes` on to new processes. */
+  private readonly durableTypes = new Set<string>();
 
   constructor(
     private readonly settings: SandboxSettings,
@@ -70,10 +72,12 @@ export class SandboxPool {
     };
     task.signal.addEventListener('abort', cancel);
     const delivery = { ...task.delivery, runTimeout: task.timeLeft };
+    const state = { draining: task.isDraining, isDurable: this.durableTypes.has(task.type) };
     const finished = await child
-      .run(task, { kind: 'run', delivery, index: task.index, limits: links.limits, draining: task.isDraining }, links)
+      .run(task, { kind: 'run', delivery, index: task.index, limits: links.limits, ...state }, links)
       .finally(() => task.signal.removeEventListener('abort', cancel));
     this.busy.delete(child);
+    if (finished.isDurable) this.durableTypes.add(task.type);
     const { residentBytes } = finished;
     if (task.signal.aborted || finished.hasStuckStep) {
       // Programs that the handler has started must not outlive the cancellation.

@@ -7,7 +7,7 @@ import type { CancelReason } from '../worker/outcomes';
 import type { Limits, PlainError, StepRequest, ToThread } from '../worker/protocol';
 
 export type ToChild =
-  | { kind: 'run'; delivery: Delivery; index: number; limits: Limits; draining: boolean }
+  | { kind: 'run'; delivery: Delivery; index: number; limits: Limits; draining: boolean; isDurable: boolean }
   | { kind: 'drain' }
   | { kind: 'cancel'; reason: CancelReason }
   | { kind: 'response'; id: number; response?: unknown; error?: Omit<PlainError, 'field'> }
@@ -28,6 +28,8 @@ export interface Finished {
   error: ErrorReport | undefined;
   /** The body of a step still runs after its timeout. */
   hasStuckStep: boolean;
+  /** A handler of this type has called steps. */
+  isDurable: boolean;
   residentBytes: number;
 }
 

@@ -35,7 +35,7 @@ export async function serveSandbox(registry: Registry, { codecs, enqueueMiddlewa
   const executor = new Executor(registry, codecs);
   let current: TaskContext | undefined;
   let isDraining = false;
-  const run = ({ delivery, index, limits, draining }: Extract<ToChild, { kind: 'run' }>): void => {
+  const run = ({ delivery, index, limits, draining, isDurable }: Extract<ToChild, { kind: 'run' }>): void => {
     const links: ContextLinks = {
       tell: (report) => send({ kind: 'report', report }),
       limits,
@@ -49,6 +49,7 @@ export async function serveSandbox(registry: Registry, { codecs, enqueueMiddlewa
       reports: { emit: (output) => relay({ output }), reportCost: (cost) => relay({ cost }) },
     };
     current = new TaskContext(delivery, index, links);
+    if (isDurable) executor.durableTypes.add(current.type);
     executor.run(current, (task, returned, value) => {
       current = undefined;
       task.end();
@@ -60,6 +61,7 @@ export async function serveSandbox(registry: Registry, { codecs, enqueueMiddlewa
         outcomeKind: kind,
         error: error && reportError(error),
         hasStuckStep: Boolean(task.scheduler?.stuckBodies.size),
+        isDurable: executor.durableTypes.has(task.type),
         residentBytes: process.memoryUsage.rss(),
       });
     });
@@ -75,10 +77,7 @@ export async function serveSandbox(registry: Registry, { codecs, enqueueMiddlewa
     else if (message?.kind === 'cancel') current?.cancel(message.reason);
     else if (message?.kind === 'response') responses.emit(String(message.id), message);
     else if (message?.kind === 'stop') void stop();
-    else if (message?.kind === 'drain') {
-      isDraining = true;
-      current?.scheduler?.schedule();
-    }
+    else if (message?.kind === 'drain') isDraining = true;
   });
   await registry.hooks.start();
   send({ kind: 'ready', types: [...registry.handlers.keys()], middleware: registry.middleware.length });

@@ -3,7 +3,6 @@ import { brand } from '../identity';
 import type { TaskError, WorkflowStop } from '../task_types';
 import { exceedsFollowUpLimit, isInstance, reportError } from '../worker/error_report';
 import { RejectError, Release, Snooze } from '../worker/outcomes';
-import type { TaskContext } from '../worker/task_context';
 
 /** A child of `step.call` or `step.map` did not complete. If the handler does not catch it, the task is dead. */
 export class ChildFailed extends RejectError {
@@ -71,18 +70,6 @@ export class Suspended extends Snooze {
     super(0);
     this.message = `the task is suspended until one of these steps ends: ${steps.join(', ')}`;
   }
-}
-
-const owners = new WeakMap<object, TaskContext>();
-
-export function ownedBy(task: TaskContext, error: Error): Error {
-  owners.set(error, task);
-  return error;
-}
-
-/** Whether a step of another task of the batch threw this. */
-export function belongsToOtherTask(thrown: unknown, task: TaskContext): boolean {
-  return (owners.get(thrown as object) ?? task) !== task;
 }
 
 /** How the run ends after an error of a step that the handler cannot catch. */

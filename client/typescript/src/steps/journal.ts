@@ -1,10 +1,11 @@
 // Reads and writes the stored steps of a running task, under its lease.
 import * as api from '../gen/messages';
-import { noBytes, Reader, Writer, type Method } from '../wire';
+import { Reader, Writer, type Method } from '../wire';
 import type { TaskContext } from '../worker/task_context';
-import { mismatch } from './errors';
 
 const mapTag = 66; // ApplyStepRequest.map
+
+type CallOptions = { page?: Uint8Array | undefined; createsStep?: boolean; holds?: boolean | undefined };
 
 export class Journal {
   /** The steps of earlier runs, and those that polls have returned. */
@@ -21,41 +22,30 @@ export class Journal {
   /** Counts the new steps of this run as stored. */
   stepsLeft = 0;
   requestsInFlight = 0;
-  /** Set during a held poll. It ends the wait, and the response is ignored. */
-  endHold: (() => void) | undefined;
   private patches = new Map<string, boolean>();
   private readonly unsentPatches = new Set<string>();
   private lastSequence = 0;
   private readonly afterGap = new Set<number>();
   /** The latest batch of steps with large results. */
   private batch: api.Step[] = [];
-  private readonly lease: api.ReadStepsRequestInit;
 
   constructor(
     private readonly task: TaskContext,
     private readonly onResponse: () => void,
-  ) {
-    this.lease = { taskId: task.id, fencingToken: task.delivery.fencingToken };
-  }
+  ) {}
 
   get hasGap(): boolean {
     return this.known < this.lastSequence;
   }
 
   async load(): Promise<void> {
-    const request = { ...this.lease, ordered: true };
+    const request = { ordered: true };
     const { steps, history, patches, suspendedSequence = -1 } = await this.call(api.workflowServiceReadSteps, request);
     this.loaded = true;
     this.stepsLeft = history?.stepsLeft ?? 0;
     this.patches = new Map(patches.map((name) => [name, true]));
     this.suspendedSequence = suspendedSequence;
     this.learnAll(steps, history);
-  }
-
-  find(name: string, kind: api.StepKind): api.Step | undefined {
-    const step = this.steps.get(name);
-    if (step === undefined || step.kind === kind) return step;
-    throw mismatch(name, `it is stored as a ${step.kind} step, but is called as a ${kind} step`);
   }
 
   /** `isNew`: no stored step lies ahead of the handler. */
@@ -69,7 +59,7 @@ export class Journal {
   /** `page` is an encoded ApplyStepRequest.Map. */
   async apply(request: api.ApplyStepRequestInit, page?: Uint8Array): Promise<api.Step> {
     const { step, history } = await this.send(request, page);
-    this.learn(step ? [step] : [], history);
+    this.learn([step!], history);
     return step!;
   }
 
@@ -83,32 +73,23 @@ export class Journal {
   async complete(step: api.Step): Promise<api.Step> {
     if (!step.resultOmitted) return step;
     const isWanted = ({ name, resultOmitted }: api.Step): boolean => name === step.name && !resultOmitted;
-    if (!this.batch.some(isWanted)) {
-      const request = { ...this.lease, ordered: true, resultsFrom: step.name };
-      this.batch = (await this.call(api.workflowServiceReadSteps, request)).steps;
-    }
+    if (!this.batch.some(isWanted))
+      this.batch = (await this.call(api.workflowServiceReadSteps, { ordered: true, resultsFrom: step.name })).steps;
     return this.batch.find(isWanted)!;
   }
 
   results(step: string, offset: number): Promise<api.ReadStepResultsResponse> {
-    return this.call(api.workflowServiceReadStepResults, { ...this.lease, step, offset });
+    return this.call(api.workflowServiceReadStepResults, { step, offset });
   }
 
   private async send(request: api.ApplyStepRequestInit, page?: Uint8Array): Promise<api.ApplyStepResponse> {
-    const encode = (w: Writer, fields: api.ApplyStepRequestInit): void => {
-      api.encodeApplyStepRequest(w, fields);
-      if (page === undefined) return;
-      w.tag(mapTag);
-      w.raw(page);
-    };
     const { name = '', run, start, poll, signal } = request;
     const createsStep = run
       ? !run.error
       : !start && !poll && !signal?.replaces && this.steps.get(name)?.state !== 'running';
-    const method = { ...api.workflowServiceApplyStep, encode };
+    const options = { page, createsStep, holds: poll?.hold };
     const patches = [...this.unsentPatches];
-    const response = await this.call(method, { ...this.lease, ...request, patches }, createsStep, poll?.hold);
-    if (response.history === undefined && poll?.hold) return response;
+    const response = await this.call(api.workflowServiceApplyStep, { ...request, patches }, options);
     for (const name of request.handled ?? []) this.handled.add(name);
     for (const name of patches) this.unsentPatches.delete(name);
     if (response.runTimeout !== undefined) this.task.restartTimeout(response.runTimeout);
@@ -133,19 +114,19 @@ export class Journal {
   private async call<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
-    createsStep = false,
-    holds = false,
+    { page, createsStep = false, holds = false }: CallOptions = {},
   ): Promise<Response> {
     const w = new Writer();
-    method.encode(w, request);
+    method.encode(w, { ...request, taskId: this.task.id, fencingToken: this.task.delivery.fencingToken });
+    if (page !== undefined) {
+      w.tag(mapTag);
+      w.raw(page);
+    }
     this.requestsInFlight++;
     try {
-      const sent = this.task.sendStep({ path: method.path, bytes: w.written(), createsStep, holds });
-      const ended = holds && new Promise<Buffer>((resolve) => (this.endHold = () => resolve(noBytes)));
-      const bytes = await (ended ? Promise.race([sent, ended]) : sent);
+      const bytes = await this.task.sendStep({ path: method.path, bytes: w.written(), createsStep, holds });
       return method.decode(new Reader(bytes), bytes.length);
     } finally {
-      if (holds) this.endHold = undefined;
       this.requestsInFlight--;
       this.onResponse();
     }

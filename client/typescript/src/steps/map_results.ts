@@ -1,9 +1,7 @@
-import { ChildFailed } from './errors';
 import type { MapResults } from './types';
 
-/** `pages` yields the decoded results, with a ChildFailed for each tolerated failure. */
-export function mapResults(pages: () => AsyncIterable<unknown[]>): MapResults<unknown, null> {
-  const orNull = (entry: unknown): unknown => (entry instanceof ChildFailed ? null : entry);
+export function mapResults(pages: () => AsyncIterable<PromiseSettledResult<unknown>[]>): MapResults<unknown, null> {
+  const orNull = (entry: PromiseSettledResult<unknown>): unknown => (entry.status === 'fulfilled' ? entry.value : null);
   const collect = async (): Promise<unknown[]> => {
     const results: unknown[] = [];
     for await (const page of pages()) results.push(...page.map(orNull));
@@ -15,13 +13,7 @@ export function mapResults(pages: () => AsyncIterable<unknown[]>): MapResults<un
       for await (const page of pages()) for (const entry of page) yield orNull(entry);
     },
     async *settled() {
-      for await (const page of pages()) {
-        for (const entry of page) {
-          yield entry instanceof ChildFailed
-            ? { status: 'rejected', reason: entry }
-            : { status: 'fulfilled', value: entry };
-        }
-      }
+      for await (const page of pages()) for (const entry of page) yield entry;
     },
   };
 }

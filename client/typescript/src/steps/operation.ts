@@ -1,5 +1,5 @@
-import type { ApplyStepRequestInit, Step, StepKind } from '../gen/messages';
-import type { PromiseNode } from './promises/graph';
+import type { ApplyStepRequestInit, Step, StepKind, StepOrigin } from '../gen/messages';
+import { destinationOf, type PromiseNode } from './promises/graph';
 import type { Tracker } from './promises/tracker';
 
 /** What differs between the kinds of steps. */
@@ -23,11 +23,6 @@ export class ApplicationError extends Error {
   }
 }
 
-export interface Origin {
-  afterSequence: number;
-  delay: number;
-}
-
 /** One call of a step, or a read that is not part of the history. */
 export class Operation {
   /** It is `held` by the replay gate, `waiting` for the broker or its next attempt, and `ready` to be delivered. */
@@ -41,7 +36,7 @@ export class Operation {
   action: Action | undefined;
   step: Step | undefined;
   /** The fields that the step's first request must have. */
-  header: Pick<ApplyStepRequestInit, 'handled'> & { name: string; origin: Origin };
+  header: Pick<ApplyStepRequestInit, 'handled'> & { name: string; origin: StepOrigin };
   /** Something other than an outcome, such as a timer, may have led to the call while other steps were open. */
   spontaneous = false;
   /** The handler has ended, so the step must not suspend its middleware. */
@@ -50,7 +45,7 @@ export class Operation {
   /** The latest call of `action.apply`. */
   applying: Promise<Step> | undefined;
   retryTimer: NodeJS.Timeout | undefined;
-  /** The steps that its body or iterator has awaited. */
+  /** The steps that its iterator has awaited. */
   readonly nested = new Set<Operation>();
   readonly promise: Promise<unknown>;
   readonly node: PromiseNode;
@@ -60,7 +55,7 @@ export class Operation {
   constructor(
     readonly name: string,
     readonly kind: StepKind | 'read',
-    origin: Origin,
+    origin: StepOrigin,
     tracker: Tracker,
   ) {
     this.header = { name, origin };
@@ -74,6 +69,15 @@ export class Operation {
   /** 0 for an outcome that is not part of the history. */
   get sequence(): number {
     return this.step?.sequence ?? 0;
+  }
+
+  /** Whether it is executing code that does not itself wait for a step. */
+  isBusy(visited = new Set<Operation>()): boolean {
+    if (this.phase !== 'working') return false;
+    if (visited.has(this)) return true;
+    visited.add(this);
+    const isAwaited = ({ phase, node }: Operation): boolean => phase !== 'delivered' && destinationOf(node) === 'open';
+    return ![...this.nested].some((inner) => isAwaited(inner) && !inner.isBusy(visited));
   }
 }
 

@@ -6,14 +6,11 @@ export class ReplayGate {
   lastSequence = 0;
   /** Required steps that are called, but whose items or new name are not confirmed yet. */
   readonly unchecked = new Map<string, Step>();
-  private readonly uncalled = new Map<string, Step>();
+  /** Required steps. */
+  readonly uncalled = new Map<string, Step>();
   private readonly called = new Set<string>();
   /** Also has pending steps and race markers, which only order outcomes. The last entry is expected first. */
   private expected: { step: Step; after: number; delay: number }[] = [];
-
-  get hasCalledAll(): boolean {
-    return this.uncalled.size === 0;
-  }
 
   expect(steps: Iterable<Step>, known: number): void {
     for (const step of steps) {

@@ -15,6 +15,7 @@ const day = 86_400_000;
 
 export interface RunSettings {
   retryPolicy: RetryPolicy | undefined;
+  once: boolean;
   timeout: number | undefined;
   namedCosts: NamedCosts | undefined;
 }
@@ -44,6 +45,7 @@ export function toRunSettings(options: StepOptions): RunSettings {
     throw invalidField('retryPolicy.multiplier', 'requires exponential backoff');
   return {
     retryPolicy: Object.values(policy).some((value) => value !== undefined) ? policy : undefined,
+    once: policy.maxAttempts === 1,
     timeout: millisIn('timeout', options.timeout, 1, 365 * day),
     namedCosts: options.cost && { ...options.cost },
   };

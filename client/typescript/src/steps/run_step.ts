@@ -1,10 +1,9 @@
 // Executes the body of a `run` step and stores its outcome, or replays a stored one.
 import { invalidField, PenstockError, shown } from '../errors';
-import * as api from '../gen/messages';
+import type * as api from '../gen/messages';
 import { encodeValue } from '../payload';
 import { showMillis } from '../span';
-import { clearTimeout, performance, setTimeout, settlesWithin } from '../timers';
-import { Reader } from '../wire';
+import { performance, settlesWithin } from '../timers';
 import { baseTypesOf, nameOf, reportError } from '../worker/error_report';
 import { Release } from '../worker/outcomes';
 import type { Limits } from '../worker/protocol';
@@ -19,7 +18,6 @@ import { decodeResult } from './results';
 import { scopes, type Scope } from './scope';
 import type { StepAttempt, StepOptions } from './types';
 
-const followUpBytesMax = 1 << 20;
 /** How long a body has after its timeout to react to its signal. */
 const stuckGrace = 1000;
 const snapshotBytesMax = 256 << 10;
@@ -59,8 +57,7 @@ export class RunStep implements Action {
     const start = performance.now();
     const store = (run: api.ApplyStepRequestRunInit): Promise<api.Step> =>
       this.journal.apply({ name, origin, run: { ...run, duration: Math.round(performance.now() - start) } });
-    const followUps: api.TaskSpec[] = [];
-    const scope: Scope = { operation, addFollowUp: collectInto(followUps) };
+    const scope: Scope = { operation };
     let value: unknown;
     try {
       value = await this.callBody(name, scope, attempt);
@@ -70,11 +67,12 @@ export class RunStep implements Action {
       if (this.task.cancelReason !== undefined) throw new ApplicationError(error);
       operation.failure = { error };
       await copyResponseBody(error);
-      if (this.once && isPostponement(error)) await this.journal.apply({ name, origin, start: {} });
+      if (this.settings?.once && isPostponement(error)) await this.journal.apply({ name, origin, start: {} });
       return store(this.describeFailure(error, attempt));
     }
     scope.returned = true;
-    operation.failure = scope.addFollowUp = undefined;
+    operation.failure = undefined;
+    const followUps = scope.followUps?.first(Infinity) ?? [];
     this.task.scheduler!.keepOutput();
     return store((this.outcome = { result: this.encodeResult(value), followUps }));
   }
@@ -88,20 +86,16 @@ export class RunStep implements Action {
       return undefined;
     }
     const { result, followUps } = this.outcome ?? (await this.journal.complete(step));
-    for (const spec of followUps) scopes.run({}, () => this.task.addFollowUp(spec));
+    for (const spec of followUps) this.task.addFollowUp(spec);
     return decodeResult(step.name, result);
-  }
-
-  private get once(): boolean {
-    return this.settings?.retryPolicy?.maxAttempts === 1;
   }
 
   /** Stores what must precede the body. Returns the step if the body must wait for its cost. */
   private async announce(operation: Operation): Promise<api.Step | undefined> {
     const { header, spontaneous } = operation;
-    const { isDraining } = this.task;
-    const namedCosts = this.settings?.namedCosts;
-    const start = !isDraining && (this.once || namedCosts) ? { once: this.once, namedCosts } : undefined;
+    const leaves = this.task.isDraining || this.task.scheduler!.missesBranches(true);
+    const { once, namedCosts } = this.settings ?? {};
+    const start = !leaves && (once || namedCosts) ? { once, namedCosts } : undefined;
     operation.header = { name: header.name, origin: header.origin };
     operation.spontaneous = false;
     // A correction must not overtake the next estimate.
@@ -110,7 +104,7 @@ export class RunStep implements Action {
       const step = await this.journal.apply({ ...header, start: start ?? {} });
       if (start && step.retryDelay) return step;
     }
-    if (isDraining) throw new Release();
+    if (leaves) throw new Release();
     return undefined;
   }
 
@@ -122,34 +116,19 @@ export class RunStep implements Action {
     if (timeout === undefined) return scopes.run(scope, body, { attempt, signal: task.signal });
     const abort = new AbortController();
     const unlink = task.onCancel(() => abort.abort(task.signal.reason));
-    const expired = (): Error =>
-      new PenstockError('DEADLINE_EXCEEDED', `step ${name} exceeded its timeout of ${showMillis(timeout)}`);
     const deadline = performance.now() + timeout;
-    let timer: NodeJS.Timeout | undefined;
-    try {
-      const value = await new Promise((resolve, reject) => {
-        const running = Promise.resolve(scopes.run(scope, body, { attempt, signal: abort.signal }));
-        running.then(resolve, reject);
-        timer = setTimeout(() => {
-          this.previousBody = this.watchTimedOut(running);
-          const error = expired();
-          reject(error);
-          abort.abort(error);
-        }, deadline - performance.now());
-      });
-      // A body that blocks the event loop ends before the timer fires.
-      if (performance.now() > deadline) throw expired();
-      return value;
-    } finally {
-      clearTimeout(timer);
-      unlink();
-    }
-  }
-
-  private watchTimedOut(body: Promise<unknown>): Promise<unknown> {
-    const { stuckBodies } = this.task.scheduler!;
-    stuckBodies.add(body);
-    return Promise.allSettled([body]).then(() => stuckBodies.delete(body));
+    const running = new Promise((resolve) => resolve(scopes.run(scope, body, { attempt, signal: abort.signal })));
+    const hasEnded = await settlesWithin(running, deadline - performance.now());
+    unlink();
+    // A body that blocks the event loop ends before the timer fires.
+    if (hasEnded) await running;
+    if (hasEnded && performance.now() <= deadline) return running;
+    const { stuckBodies } = task.scheduler!;
+    stuckBodies.add(running);
+    this.previousBody = Promise.allSettled([running]).then(() => stuckBodies.delete(running));
+    const error = new PenstockError('DEADLINE_EXCEEDED', `step ${name} exceeded its timeout of ${showMillis(timeout)}`);
+    abort.abort(error);
+    throw error;
   }
 
   private describeFailure(thrown: unknown, attempt: number): api.ApplyStepRequestRunInit {
@@ -169,18 +148,4 @@ export class RunStep implements Action {
       `must be at most ${this.limits.result} bytes, got ${data.length}; store it elsewhere and return a reference`,
     );
   }
-}
-
-function collectInto(followUps: api.TaskSpec[]): Scope['addFollowUp'] {
-  let bytes = 0;
-  return (spec) => {
-    if (bytes + spec.length > followUpBytesMax)
-      throw new PenstockError(
-        'RESOURCE_EXHAUSTED',
-        'a step can enqueue at most 1 MiB of tasks; use a client for more',
-        { limit: 'followUps' },
-      );
-    bytes += spec.length;
-    followUps.push(api.decodeTaskSpec(new Reader(spec), spec.length));
-  };
 }

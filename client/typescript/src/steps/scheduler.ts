@@ -5,21 +5,21 @@
 // catch blocks, and would end the process through any derived promise that has not been awaited yet. Only the steps of
 // a batch are rejected, because its other tasks need the handler to return.
 import { invalidField, PenstockError } from '../errors';
-import type { Step, StepKind } from '../gen/messages';
+import type { Step, StepKind, StepOrigin } from '../gen/messages';
 import { clearTimeout, nextTick, performance, setImmediate, setTimeout } from '../timers';
 import { taskStorage } from '../worker/current_task';
 import { isInstance } from '../worker/error_report';
 import { Release } from '../worker/outcomes';
 import type { TaskContext } from '../worker/task_context';
+import { cut } from '../worker/text';
 import { checkEnding, mismatchAtEnd, type Ending } from './ending';
-import { ChildFailed, mismatch, outcomeOfStepError, ownedBy, Suspended, WorkflowStopped } from './errors';
-import { Aborts } from './failures/aborts';
+import { ChildFailed, mismatch, outcomeOfStepError, Suspended, WorkflowStopped } from './errors';
+import { abortedSteps } from './failures/aborts';
 import { FailureLedger } from './failures/ledger';
 import { Journal } from './journal';
-import { ApplicationError, hasEnded, Operation, type Action, type Origin } from './operation';
-import { destinationOf, type PromiseNode } from './promises/graph';
+import { ApplicationError, hasEnded, Operation, type Action } from './operation';
+import { destinationOf, upstreamOf, type PromiseNode } from './promises/graph';
 import { Tracker } from './promises/tracker';
-import { Races } from './races';
 import { ReplayGate } from './replay_gate';
 import { ReplayLog, type LogLine } from './replay_log';
 import { scopes } from './scope';
@@ -32,17 +32,13 @@ const localBackoffMax = 1000;
 const otherWorkMax = 10_000;
 /** Added to the time that an earlier run took to call a step. Only a callback can call it if no promise is pending. */
 const replayGrace = { promises: 2000, callbacks: 100 };
-const holdMax = 15_000;
 
 export class Scheduler {
   readonly journal: Journal;
   readonly failures: FailureLedger;
   readonly log: ReplayLog;
   readonly gate = new ReplayGate();
-  readonly tracker = new Tracker({
-    onSettled: () => this.open.size > 0 && this.schedule(),
-    onInput: (combinator, pass) => this.onRaceInput(combinator, pass),
-  });
+  readonly tracker = new Tracker(() => this.open.size > 0 && this.schedule(), this.onRaceInput.bind(this));
   /** The bodies that still run after their timeout. */
   readonly stuckBodies = new Set<Promise<unknown>>();
   /** The sequence of the last outcome that the handler has received. */
@@ -52,8 +48,10 @@ export class Scheduler {
   /** The steps that wait for the replay gate, and what resumes them. */
   private readonly held = new Map<Operation, () => void>();
   private hasRenamed = false;
-  private readonly races = new Races();
-  private readonly aborts = new Aborts((operation) => !this.failures.hasUnread && !this.usage().needs(operation));
+  /** The inputs of combinators that wait until the outcomes that precede them have been delivered. */
+  private readonly heldInputs: (() => void)[] = [];
+  /** The markers of lost races. They are stored unless the origin of the handler's next step records the loss. */
+  private readonly markers = new Map<string, StepOrigin>();
   private readonly open = new Set<Operation>();
   /** By ascending sequence. */
   private readonly ready: Operation[] = [];
@@ -67,7 +65,7 @@ export class Scheduler {
   /** The state in which the last held poll began. */
   private lastHold = '';
   /** When the current waits must end. */
-  private deadlines: Partial<Record<'gate' | 'check' | 'race' | 'delivery' | 'hold' | 'suspension', number>> = {};
+  private deadlines: Partial<Record<'gate' | 'check' | 'race' | 'delivery' | 'suspension', number>> = {};
   private timer: NodeJS.Timeout | undefined;
   private scheduled = false;
   /** Set once the handler has ended or was abandoned. */
@@ -93,7 +91,7 @@ export class Scheduler {
     if (!this.stopped) {
       operation.header.handled = this.failures.caught();
       this.keepOutput();
-      this.races.unrecorded.clear();
+      this.markers.clear();
       try {
         // A replay skips the body, and would never call this step.
         if (outer?.kind === 'run' && outer.node.tracker === this.tracker)
@@ -113,12 +111,7 @@ export class Scheduler {
     const operation = this.add(name, 'read');
     operation.fetch = fetch;
     operation.phase = 'working';
-    void scopes.run({}, () =>
-      this.load().then(
-        () => this.enqueue(operation),
-        (error: unknown) => this.fail(operation, error),
-      ),
-    );
+    void scopes.run({}, () => this.begin(operation, []));
     return operation.promise as Promise<Value>;
   }
 
@@ -145,6 +138,12 @@ export class Scheduler {
     for (const operation of this.open) operation.released = true;
   }
 
+  /** Whether the error concerns only this task of a batch. */
+  owns(error: unknown): boolean {
+    if (!isInstance(error, ChildFailed)) return error === this.halt && error !== undefined;
+    return this.failures.all.some(({ failure }) => failure!.error === error);
+  }
+
   /** What a handler emits while its run ends, as in a `finally` block, is not part of a replay. */
   keepOutput(): void {
     if (!this.stopped) this.task.output?.keep();
@@ -158,6 +157,16 @@ export class Scheduler {
   get runsBody(): boolean {
     for (const { kind, phase } of this.open) if (kind === 'run' && phase === 'working') return true;
     return false;
+  }
+
+  /**
+   * Tracking begins in the middle of a worker's first run of a type. If it has missed branches, the task is released
+   * before they can make an unread failure final or lose a race unseen. The next run is tracked from its start.
+   */
+  missesBranches(beforeBody: boolean): boolean {
+    const { branching } = this.task;
+    const matters = beforeBody ? branching === 'independent' : branching !== undefined;
+    return matters && this.tracker.isLate && [...this.usage().awaited].some(({ isCutOff }) => isCutOff);
   }
 
   /** Waits for the step bodies and requests in flight, and returns the outcome of the run. */
@@ -209,31 +218,30 @@ export class Scheduler {
     return operation;
   }
 
-  private origin(): Origin {
+  private origin(): StepOrigin {
     // A timer may have started long before the last outcome, and a replay reaches that outcome sooner.
     const delay = this.reacting ? performance.now() - this.deliveredAt : this.task.elapsed;
     return { afterSequence: this.delivered, delay: Math.round(delay) };
   }
 
-  private load(): Promise<void> {
-    const load = async (): Promise<void> => {
-      this.fetching = this.task.delivery.hasSteps;
-      await this.journal.load();
-      this.fetching = false;
-      this.gate.expect(this.journal.steps.values(), this.journal.known);
-    };
-    return (this.loading ??= load());
+  private async load(): Promise<void> {
+    this.fetching = this.task.delivery.hasSteps;
+    await this.journal.load();
+    this.fetching = false;
+    this.gate.expect(this.journal.steps.values(), this.journal.known);
   }
 
   private async begin(operation: Operation, linesBefore: LogLine[]): Promise<void> {
     const { name, kind, action } = operation;
-    const aborted = this.aborts.collect(this.open);
+    const aborted = abortedSteps(this.open, (each) => !this.failures.hasUnread && !this.usage().needsAny([each]));
     try {
-      await this.load();
-      operation.step = this.journal.find(name, kind as StepKind);
-      if (operation.step !== undefined) action!.check?.(operation.step);
-      else this.journal.stepsLeft -= action!.size ?? 1;
-      if (operation.step === undefined && kind === 'run' && this.journal.stepsLeft < 0)
+      await (this.loading ??= this.load());
+      if (kind === 'read') return this.enqueue(operation);
+      const stored = (operation.step = this.journal.steps.get(name));
+      if (stored !== undefined && stored.kind !== kind)
+        throw mismatch(name, `it is stored as a ${stored.kind} step, but is called as a ${kind} step`);
+      if (stored !== undefined) action!.check?.(stored);
+      else if ((this.journal.stepsLeft -= action!.size ?? 1) < 0 && kind === 'run')
         throw invalidField(
           'steps',
           'the task has reached the step limit; continue in a follow-up task, or use step.map',
@@ -246,7 +254,7 @@ export class Scheduler {
     this.gate.onCall(name, kind === 'map');
     if (step === undefined) this.log.flush(linesBefore);
     else if (step.state === 'pending' ? step.retryDelay : kind !== 'map') return this.update(operation, step);
-    if (aborted !== undefined) operation.header.handled = [...operation.header.handled!, ...(await aborted)];
+    operation.header.handled = [...operation.header.handled!, ...(await aborted)];
     return this.apply(operation);
   }
 
@@ -293,12 +301,11 @@ export class Scheduler {
   private fail(operation: Operation, error: unknown): void {
     if (operation.phase === 'working') operation.phase = 'waiting';
     if (isInstance(error, ApplicationError)) operation.failure = { error: error.cause };
-    else if (isInstance(error, ChildFailed)) operation.failure = { error: ownedBy(this.task, error) };
     else this.stop(operation.name, error);
   }
 
   private stop(name: string, error: unknown): void {
-    this.halt ??= ownedBy(this.task, outcomeOfStepError(name, error));
+    this.halt ??= outcomeOfStepError(name, error);
     this.schedule();
   }
 
@@ -323,12 +330,11 @@ export class Scheduler {
     if (missing === undefined) return true;
     if (this.hasRenamed && this.renameWait()) return false;
     const usage = this.usage();
-    const open = [...this.open];
     const canProceed =
       this.task.result === undefined ||
-      this.races.held.length > 0 ||
+      this.heldInputs.length > 0 ||
       usage.external.length > 0 ||
-      open.some((operation) => usage.isBusy(operation)) ||
+      this.isBusy ||
       [...this.tracker.sources].some((node) => node.isExternal);
     const patience = (missing.origin?.delay ?? 0) + replayGrace[canProceed ? 'promises' : 'callbacks'];
     if (!missing.required) {
@@ -338,7 +344,7 @@ export class Scheduler {
       return this.passesGate(sequence);
     }
     // A handler that waits for no step may take as long as it likes.
-    if (!open.some((each) => usage.needs(each)) || this.postpone('gate', patience) || this.renameWait()) return false;
+    if (!usage.needsAny(this.open) || this.postpone('gate', patience) || this.renameWait()) return false;
     const [other] = this.held.keys();
     const problem = other ? `called the new step ${other.name} instead` : 'did not call it';
     this.stop(missing.name, mismatch(missing.name, `it is stored, but the replay ${problem}`));
@@ -367,8 +373,7 @@ export class Scheduler {
 
   /** Stops the run if the iterator of a stored map waits for a step that cannot end before that map is checked. */
   private awaitChecks(): void {
-    const usage = this.usage();
-    if ([...this.open].some((each) => usage.isBusy(each)) || this.postpone('check', replayGrace.promises)) return;
+    if (this.isBusy || this.postpone('check', replayGrace.promises)) return;
     const [name] = this.gate.unchecked.keys();
     this.stop(name!, mismatch(name!, 'its items depend on a step that an earlier run did not need'));
   }
@@ -384,7 +389,6 @@ export class Scheduler {
   /** Does one thing, and lets the handler run until it blocks. */
   private async turn(): Promise<void> {
     clearTimeout(this.timer);
-    if (this.journal.endHold && (!this.mayHold || !this.postpone('hold', holdMax))) this.journal.endHold();
     if (this.task.output?.blocksHandler && !this.stopped) {
       this.scheduled = false;
       return;
@@ -395,10 +399,10 @@ export class Scheduler {
     if (this.fetching && !this.stopped) return;
     if (next !== undefined) return this.schedule();
     for (const operation of this.held.keys()) if (this.mayStart(operation)) this.resume(operation);
-    if (this.races.held.length > 0) {
+    if (this.heldInputs.length > 0) {
       // The stored outcome of a map precedes the inputs of races, even if its items take a while.
       if (!this.stopped && this.gate.checksBefore(Infinity) && this.postpone('race', otherWorkMax)) return;
-      this.races.held.shift()!();
+      this.heldInputs.shift()!();
       this.schedule();
     } else if (this.stopped) this.endIfIdle();
     else if (this.open.size > 0 && this.journal.requestsInFlight === 0) this.waitForBroker();
@@ -412,7 +416,7 @@ export class Scheduler {
     // The handler is doing I/O and awaits no step. An abandoned branch that continued now would finalize an error on its
     // way through a `finally` block, and a later race would depend on the duration of the I/O.
     const usage = this.usage();
-    const isElsewhere = usage.external.length > 0 && ![...this.open].some((each) => usage.needs(each));
+    const isElsewhere = usage.external.length > 0 && !usage.needsAny(this.open);
     return isElsewhere && this.postpone('delivery', otherWorkMax) ? undefined : next;
   }
 
@@ -430,7 +434,7 @@ export class Scheduler {
   }
 
   private async deliver(operation: Operation): Promise<void> {
-    if (this.races.unrecorded.size > 0) await this.recordRaces();
+    if (this.markers.size > 0) await this.recordRaces();
     const value = await this.valueOf(operation);
     // The promise graph can outlive the step, so it must not retain the result.
     operation.action = operation.applying = operation.fetch = undefined;
@@ -462,22 +466,28 @@ export class Scheduler {
     void scopes.run({}, () => Promise.resolve().then(() => nextTick(() => (this.reacting = false))));
   }
 
+  /** Gives a race between a step and something else, such as a timer, the same winner in every run. */
   private onRaceInput(combinator: PromiseNode, pass: () => void): void {
     if (this.reacting || this.stopped || scopes.getStore()?.operation) return pass();
     const decide = (): void => {
-      const marker = this.races.decide(combinator, pass, this.open);
-      if (marker === undefined || !this.gate.onCall(marker)) return;
-      if (!this.journal.steps.has(marker)) this.races.unrecorded.set(marker, this.origin());
+      const { inputs } = combinator;
+      pass();
+      if (this.open.size === 0 || combinator.pending) return;
+      const losers = new Set(inputs.flatMap((input) => [...upstreamOf(input)]));
+      const loser = [...this.open].find(({ node }) => losers.has(node));
+      const marker = loser && `${cut(loser.name, 240)} (lost race)`;
+      if (marker && this.gate.onCall(marker) && !this.journal.steps.has(marker))
+        this.markers.set(marker, this.origin());
     };
     const isBehind = this.fetching || this.ready.length > 0 || this.gate.checksBefore(Infinity);
-    if (!isBehind && this.races.held.length === 0) return decide();
-    this.races.held.push(decide);
+    if (!isBehind && this.heldInputs.length === 0) return decide();
+    this.heldInputs.push(decide);
     this.schedule();
   }
 
   private async recordRaces(): Promise<void> {
-    for (const [name, origin] of this.races.unrecorded) {
-      this.races.unrecorded.delete(name);
+    for (const [name, origin] of this.markers) {
+      this.markers.delete(name);
       this.journal.stepsLeft--;
       await this.journal.apply({ name, origin, run: {} }).catch((error: unknown) => this.stop(name, error));
     }
@@ -485,8 +495,8 @@ export class Scheduler {
 
   // --- polls and suspension ---
 
-  private get mayHold(): boolean {
-    return !this.stopped && this.task.cancelReason === undefined && !this.task.isDraining;
+  private get isBusy(): boolean {
+    return [...this.open].some((operation) => operation.isBusy());
   }
 
   private usage(): Usage {
@@ -497,8 +507,7 @@ export class Scheduler {
   /** Nothing can be delivered, and no request is in flight. */
   private waitForBroker(): void {
     const { journal } = this;
-    const open = [...this.open];
-    const waits = open.filter(({ phase }) => phase === 'waiting');
+    const waits = [...this.open].filter(({ phase }) => phase === 'waiting');
     const due = this.ready[0]?.sequence ?? Infinity;
     if (due <= journal.known && !this.gate.checksBefore(due)) return;
     if (this.gate.unchecked.size > 0) return this.awaitChecks();
@@ -512,37 +521,33 @@ export class Scheduler {
     const mayTakeSignal = journal.signalAvailable && receivers.length > 0 && key !== this.lastPoll.key;
     const isBehind = journal.hasGap || waits.some(({ step }) => hasEnded(step!));
     const isBusy =
-      open.some((operation) => usage.isBusy(operation)) ||
-      listed.some(({ step }) => step!.state === 'pending' && (step!.retryDelay ?? 0) <= localBackoffMax);
-    const isBlocked = !isBusy && waits.some((wait) => usage.needs(wait));
-    const hasOtherWork = usage.hasOtherWork(waits);
+      this.isBusy || listed.some(({ step }) => step!.state === 'pending' && (step!.retryDelay ?? 0) <= localBackoffMax);
+    if (!isBusy && this.missesBranches(false)) return this.stop('', new Release());
+    const isBlocked = !isBusy && usage.needsAny(waits);
+    const isCancelled = this.task.cancelReason !== undefined;
+    const hasOtherWork = !isCancelled && usage.hasOtherWork(waits);
     if (!isBlocked) this.deadlines.suspension = undefined;
-    const suspends =
-      isBlocked && !(hasOtherWork && this.task.cancelReason === undefined && this.postpone('suspension', otherWorkMax));
-    if (mayTakeSignal || isBehind || (!suspends && untilPoll <= 0 && this.task.cancelReason === undefined)) {
+    const suspends = isBlocked && !(hasOtherWork && this.postpone('suspension', otherWorkMax));
+    if (mayTakeSignal || isBehind || (!suspends && untilPoll <= 0 && !isCancelled)) {
       return void this.poll(key, receivers, receivers.length > 0 ? this.failures.caught() : []);
     }
     if (!suspends) return this.scheduleIn(untilPoll > 0 ? untilPoll : pollInterval);
     const names = listed.map(({ name }) => name);
     // Without a timer or I/O, the other promise can only be a lock or a queue that a step releases.
-    if (hasOtherWork && this.tracker.hasStartedIo && this.task.cancelReason === undefined) {
+    if (hasOtherWork && this.tracker.hasStartedIo) {
       const problem = `the handler also awaits a timer or I/O, which a suspension would discard; limit a wait with step.select, and move other work into step.run or step.map`;
       return this.stop(names[0]!, new PenstockError('INVALID_ARGUMENT', problem));
     }
     const caught = this.failures.caught();
     const state = JSON.stringify([journal.known, names]);
-    if (journal.canHold && this.mayHold && state !== this.lastHold) {
+    if (journal.canHold && !isCancelled && state !== this.lastHold) {
       this.lastHold = state;
-      this.deadlines.hold = undefined;
-      this.postpone('hold', holdMax);
       return void this.poll(key, names, caught, true);
     }
-    if (caught.length > 0 || this.races.unrecorded.size > 0) return void this.poll(key, receivers, caught);
+    if (caught.length > 0 || this.markers.size > 0) return void this.poll(key, receivers, caught);
     this.settleLog();
     this.keepOutput();
-    // Tracking can begin in the middle of a first run. A replay sees every input of a race.
-    const replays = usage.hasUntrackedInput && !this.task.delivery.hasSteps;
-    this.halt = ownedBy(this.task, replays ? new Release() : new Suspended(names));
+    this.halt = new Suspended(names);
     this.endIfIdle();
   }
 
@@ -565,8 +570,7 @@ export class Scheduler {
   }
 
   private endIfIdle(): void {
-    const usage = new Usage(undefined);
-    if (this.journal.requestsInFlight > 0 || [...this.open].some((operation) => usage.isBusy(operation))) return;
+    if (this.journal.requestsInFlight > 0 || this.isBusy) return;
     if (this.onFinished !== undefined) this.onFinished();
     else if (this.task.interrupt !== undefined) this.task.interrupt(this.halt!);
     else for (const { reject } of this.open) reject(this.halt);

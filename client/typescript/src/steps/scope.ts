@@ -1,5 +1,6 @@
 // Tells the code of a durable handler from step bodies and from the library's own code.
 import { AsyncLocalStorage } from 'node:async_hooks';
+import type { FollowUps } from '../worker/follow_ups';
 import type { Operation } from './operation';
 import type { Tracker } from './promises/tracker';
 
@@ -12,8 +13,8 @@ export interface Scope {
   failed?: boolean;
   /** This attempt of the body has succeeded. */
   returned?: boolean;
-  /** Takes the encoded follow-up tasks of a body. */
-  addFollowUp?: ((spec: Buffer) => void) | undefined;
+  /** The follow-up tasks of a body. */
+  followUps?: FollowUps;
   /** Those that pass through enqueue middleware. */
   pendingFollowUps?: Promise<unknown>[];
 }

@@ -6,7 +6,6 @@ import { checkOptions, isRecord } from '../options';
 import * as shapes from '../shapes';
 import { toDelay, type Span } from '../span';
 import type { PreparedTask } from '../task_definition';
-import { specOf } from '../task_spec';
 import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { checkStepName, childTask, type ChildTarget } from '../workflows/child';
@@ -16,14 +15,17 @@ import { ChildFailed, mismatch } from './errors';
 import { FanOut } from './fan_out';
 import type { Journal } from './journal';
 import { mapResults } from './map_results';
-import type { Action, Operation } from './operation';
+import { ApplicationError, type Action, type Operation } from './operation';
 import { decodeResult, decodeSignal } from './results';
 import { RunStep, type Body } from './run_step';
 import { Scheduler } from './scheduler';
 import type { Items, MapOptions, MapResults, SelectCase, Signal, SignalWaitOptions, StepOptions } from './types';
 
 type Child = [target: string | PreparedTask, payload?: unknown, options?: ChildOptions];
+type Request = (operation: Operation) => api.ApplyStepRequestInit | Promise<api.ApplyStepRequestInit>;
 type Case = api.ApplyStepRequestSelectCaseInit & { type?: string; spec?: PreparedChild };
+
+const nothing = (): undefined => undefined;
 
 export class TaskSteps {
   readonly scheduler: Scheduler;
@@ -47,7 +49,10 @@ export class TaskSteps {
   }
 
   sleep(name: string, duration: Span): Promise<void> {
-    return this.start(name, 'sleep', () => this.action({ sleep: toDelay(duration, 'duration') }, () => undefined));
+    return this.start(name, 'sleep', () => {
+      const sleep = toDelay(duration, 'duration');
+      return this.action(() => ({ sleep }), nothing);
+    });
   }
 
   waitForSignal(name: string, options: SignalWaitOptions = {}): Promise<Signal | undefined> {
@@ -56,8 +61,8 @@ export class TaskSteps {
       const timeout = options.timeout === undefined ? undefined : toDelay(options.timeout, 'timeout');
       const signal = options.signalName ?? name;
       const wait = this.action(
-        ({ replaces }) => Promise.resolve({ signal: { name: signal, timeout, replaces } }),
-        async (step) => (step.timedOut ? undefined : { value: await this.signalOf(step), sender: step.sender }),
+        ({ replaces }) => ({ signal: { name: signal, timeout, replaces } }),
+        async (step) => (step.timedOut ? undefined : { value: await this.decode(step), sender: step.sender }),
       );
       const check = ({ state, type }: api.Step): void => {
         if (state === 'running' && type !== signal)
@@ -70,7 +75,7 @@ export class TaskSteps {
   patched(name: string): Promise<boolean> {
     return this.scheduler.read(typeof name === 'string' ? name : shown(name), () => {
       checkStepName(name, new Set());
-      return this.journal.patched(name, this.scheduler.gate.hasCalledAll);
+      return this.journal.patched(name, this.scheduler.gate.uncalled.size === 0);
     });
   }
 
@@ -79,7 +84,7 @@ export class TaskSteps {
       const spec = this.childSpec(...child);
       return this.action(
         async () => ({ call: await spec() }),
-        (step) => this.resultOf(step, step.type),
+        (step) => this.decode(step, step.type),
       );
     });
   }
@@ -87,10 +92,7 @@ export class TaskSteps {
   defer(name: string, ...child: Child): Promise<void> {
     return this.start(name, 'defer', () => {
       const spec = this.childSpec(...child);
-      return this.action(
-        async () => ({ deferred: await spec() }),
-        () => undefined,
-      );
+      return this.action(async () => ({ deferred: await spec() }), nothing);
     });
   }
 
@@ -98,13 +100,12 @@ export class TaskSteps {
     return this.start(name, 'select', () => {
       if (!isRecord(given)) throw invalidField('cases', `must be an object of named cases, got ${shown(given)}`);
       const cases = Object.entries(given).map((entry) => this.caseOf(...entry));
-      const request = async (): Promise<api.ApplyStepRequestInit> => ({
+      const request: Request = async () => ({
         select: { cases: await Promise.all(cases.map(async (each) => ({ ...each, call: await each.spec?.() }))) },
       });
       const select = this.action(request, async (step) => {
         const { type } = cases.find((each) => each.name === step.winner)!;
-        const value = await (type === undefined ? this.signalOf(step) : this.resultOf(step, type));
-        return { case: step.winner, value, sender: step.sender };
+        return { case: step.winner, value: await this.decode(step, type), sender: step.sender };
       });
       return { ...select, size: 1 + cases.length, check: (step) => this.checkCases(step, cases) };
     });
@@ -116,16 +117,10 @@ export class TaskSteps {
       const { maxFailures, ...rest } = options;
       const child = childTask(target, undefined, rest, this.task.queue);
       checkFanOutKey(child.cache);
-      const { codecs, limits } = this.links;
-      const specOfItem = (payload: unknown): api.TaskSpecInit => specOf({ ...child, payload }, codecs);
-      const prepare =
-        this.task.descendants &&
-        ((payload: unknown): PreparedChild => prepareChild(this.task, this.links, { ...child, payload }));
-      const settings = { maxFailures, messageBytesMax: limits.message, specOf: specOfItem, prepare };
       // The caller may reuse its array before the items are read.
       const source = Array.isArray(items) ? items.slice() : items;
-      const apply = (operation: Operation): Promise<api.Step> =>
-        new FanOut(this.scheduler, operation, settings).send(source);
+      const apply: Action['apply'] = (operation) =>
+        new FanOut(this.task, this.links, operation, child, maxFailures).send(source);
       return { apply, read: completed };
     });
     return mapResults(() => this.pages(ended));
@@ -140,16 +135,9 @@ export class TaskSteps {
   }
 
   /** A step that one request creates, and that the broker ends. */
-  private action<Value>(
-    request: api.ApplyStepRequestInit | ((operation: Operation) => Promise<api.ApplyStepRequestInit>),
-    read: (step: api.Step) => Value | Promise<Value>,
-  ): Action<Value> {
+  private action<Value>(request: Request, read: (step: api.Step) => Value | Promise<Value>): Action<Value> {
     return {
-      apply: async (operation) =>
-        this.journal.apply({
-          ...operation.header,
-          ...(await (typeof request === 'function' ? request(operation) : request)),
-        }),
+      apply: async (operation) => this.journal.apply({ ...operation.header, ...(await request(operation)) }),
       read: (step) => read(completed(step)),
     };
   }
@@ -189,33 +177,35 @@ export class TaskSteps {
     );
   }
 
-  private async *pages(ended: Promise<api.Step>): AsyncIterable<unknown[]> {
+  private async *pages(ended: Promise<api.Step>): AsyncIterable<PromiseSettledResult<unknown>[]> {
     const step = await ended;
     const included = step.results.length === step.children ? { children: step.results, nextOffset: 0 } : undefined;
     const codec = this.links.codecs?.[step.type]?.result;
     let offset = 0;
-    const read = async (): Promise<unknown[]> => {
+    const read = async (): Promise<PromiseSettledResult<unknown>[]> => {
       const { children, nextOffset } = included ?? (await this.journal.results(step.name, offset));
       offset = nextOffset;
       return children.map((child) =>
-        child.state === 'completed' ? decodeResult(step.name, child.result, codec) : failureOf(step.name, child),
+        child.state === 'completed'
+          ? { status: 'fulfilled', value: decodeResult(step.name, child.result, codec) }
+          : { status: 'rejected', reason: failureOf(step.name, child) },
       );
     };
     do yield await this.scheduler.read(step.name, read);
     while (offset !== 0);
   }
 
-  private async resultOf(step: api.Step, type: string): Promise<unknown> {
-    return decodeResult(step.name, (await this.journal.complete(step)).result, this.links.codecs?.[type]?.result);
-  }
-
-  private async signalOf(step: api.Step): Promise<unknown> {
-    return decodeSignal((await this.journal.complete(step)).result);
+  /** The result of a child of this type, or else a signal. */
+  private async decode(step: api.Step, type?: string): Promise<unknown> {
+    const { result } = await this.journal.complete(step);
+    return type === undefined
+      ? decodeSignal(result)
+      : decodeResult(step.name, result, this.links.codecs?.[type]?.result);
   }
 }
 
 function completed(step: api.Step): api.Step {
-  if (step.state !== 'completed') throw failureOf(step.name, step);
+  if (step.state !== 'completed') throw new ApplicationError(failureOf(step.name, step));
   return step;
 }
 

@@ -5,7 +5,7 @@ import { destinationOf, upstreamOf, type PromiseNode } from './promises/graph';
 export class Usage {
   /** The I/O, timers and hand-made promises that the handler waits for. */
   readonly external: PromiseNode[];
-  private readonly awaited: Set<PromiseNode>;
+  readonly awaited: Set<PromiseNode>;
 
   /** `root` is the handler's promise. The task of a batch has none. */
   constructor(root: PromiseNode | undefined) {
@@ -13,18 +13,14 @@ export class Usage {
     this.external = [...this.awaited].filter((node) => node.isExternal);
   }
 
-  get hasUntrackedInput(): boolean {
-    return [...this.awaited].some((node) => node.kind === 'combinator' && node.hasUntrackedInput);
-  }
-
   of({ node, released }: Operation): 'awaited' | 'open' | 'nowhere' | 'lost' {
     if (this.awaited.has(node)) return 'awaited';
     return released ? 'lost' : destinationOf(node);
   }
 
-  /** Whether the handler may be unable to continue without this step. */
-  needs(operation: Operation): boolean {
-    return ['awaited', 'open'].includes(this.of(operation));
+  /** Whether the handler may be unable to continue without one of these steps. */
+  needsAny(operations: Iterable<Operation>): boolean {
+    return [...operations].some((operation) => ['awaited', 'open'].includes(this.of(operation)));
   }
 
   /** The waits that may take a signal, in order of precedence. Of doubtful waits, older ones may have lost a race. */
@@ -32,16 +28,6 @@ export class Usage {
     const doubtful = waits.filter((wait) => ['open', 'nowhere'].includes(this.of(wait)));
     doubtful.sort((a, b) => b.header.origin.afterSequence - a.header.origin.afterSequence);
     return [...waits.filter(({ node }) => this.awaited.has(node)), ...doubtful];
-  }
-
-  /** Whether the step is executing code that does not itself wait for a step. */
-  isBusy(operation: Operation, visited = new Set<Operation>()): boolean {
-    if (operation.phase !== 'working') return false;
-    if (visited.has(operation)) return true;
-    visited.add(operation);
-    return ![...operation.nested].some(
-      (inner) => inner.phase !== 'delivered' && destinationOf(inner.node) === 'open' && !this.isBusy(inner, visited),
-    );
   }
 
   /**

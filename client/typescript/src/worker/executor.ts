@@ -3,7 +3,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { ConversionError } from '../codecs';
 import { shown } from '../errors';
 import { decodeValue, type Codecs } from '../payload';
-import { belongsToOtherTask } from '../steps/errors';
+import { wrapCombinators } from '../steps/promises/combinators';
 import { traceBatch, traceRun } from '../tracing';
 import { taskStorage } from './current_task';
 import { isError, reportError } from './error_report';
@@ -24,12 +24,14 @@ export class Executor {
   /** Every attempt starts from a copy of this context. No application code runs in it, so it never changes. */
   private readonly root = new AsyncResource('PenstockWorker');
   /** Types whose handlers have called steps. Their promises are tracked from the start of a run. */
-  private readonly durableTypes = new Set<string>();
+  readonly durableTypes = new Set<string>();
 
   constructor(
     private readonly registry: Registry,
     private readonly codecs: Codecs | undefined,
-  ) {}
+  ) {
+    wrapCombinators();
+  }
 
   /** Calls `run` in a fresh async context, so that `AsyncLocalStorage.enterWith` does not outlive it. */
   isolated<Result>(task: TaskContext | undefined, run: () => Result): Result {
@@ -46,7 +48,8 @@ export class Executor {
     };
     const fail = (task.interrupt = (error: unknown): void => end(error, false));
     const call = (traced: boolean): unknown => (traced ? interruptible(task, this.call(task)) : this.call(task));
-    if (task.delivery.hasSteps || (this.durableTypes.size > 0 && this.durableTypes.has(task.type))) task.openSteps();
+    if (task.delivery.hasSteps || (this.durableTypes.size > 0 && this.durableTypes.has(task.type)))
+      task.openSteps().scheduler.tracker.isLate = false;
     let result: unknown;
     try {
       result = this.isolated(task, () => adopted(traceRun(task, call)));
@@ -77,10 +80,14 @@ export class Executor {
         middleware.length === 0 ? callBatch(handler, items) : callBatchThrough(middleware, handler, items),
       ),
     ).catch((reason: unknown) => items.map(() => rejected(reason)));
+    let durable: TaskContext[] | undefined;
     results.forEach((result, i) => {
       const task = readable[i]!;
       if (result.status === 'fulfilled') return settleAfterSteps(settle, task, true, result.value);
-      settleAfterSteps(settle, task, false, belongsToOtherTask(result.reason, task) ? new Snooze(0) : result.reason);
+      const owner = (durable ??= readable.filter(({ scheduler }) => scheduler)).find(({ scheduler }) =>
+        scheduler!.owns(result.reason),
+      );
+      settleAfterSteps(settle, task, false, (owner ?? task) === task ? result.reason : new Snooze(0));
     });
   }
 

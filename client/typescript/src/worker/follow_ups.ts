@@ -3,9 +3,9 @@ import { PenstockError } from '../errors';
 import { decodeTaskOutcomeCompleted, encodeTaskSpec, type TaskSpec, type TaskSpecInit } from '../gen/messages';
 import { Reader, Writer } from '../wire';
 
-/** What a completion may enqueue. */
+/** What a completion or a step may enqueue. */
 const countMax = 1000;
-const bytesMax = 2 << 20;
+const mebibytesMax = { handler: 2, step: 1 };
 /** TaskOutcome.Completed.enqueue and ProgressReport.follow_ups */
 const completionTag = 26;
 const reportTag = 50;
@@ -19,7 +19,10 @@ export class FollowUps {
   /** Until the run reads its checkpoint, it may repeat these restored tasks. The next one is the last. */
   private repeatable: TaskSpec[] = [];
 
-  constructor(restored: readonly TaskSpec[] = []) {
+  constructor(
+    private readonly owner: 'handler' | 'step',
+    restored: readonly TaskSpec[] = [],
+  ) {
     for (const spec of restored) this.add(spec);
     this.repeatable = [...restored].reverse();
   }
@@ -57,8 +60,8 @@ export class FollowUps {
       const at = w.begin();
       encodeTaskSpec(w, spec);
       w.end(at);
-      if (this.count === countMax || w.pos > bytesMax) {
-        const problem = `a handler can enqueue at most ${countMax} tasks of 2 MiB in total; use a client for more`;
+      if (this.count === countMax || w.pos > mebibytesMax[this.owner] << 20) {
+        const problem = `a ${this.owner} can enqueue at most ${countMax} tasks of ${mebibytesMax[this.owner]} MiB in total; use a client for more`;
         throw new PenstockError('RESOURCE_EXHAUSTED', problem, { limit: 'followUps' });
       }
     } catch (error) {

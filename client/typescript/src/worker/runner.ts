@@ -149,7 +149,6 @@ export class Runner {
   /** Makes durable handlers leave between two steps. */
   drain(): void {
     this.links.draining = true;
-    for (const task of this.contexts) task?.scheduler?.schedule();
     this.options.pool.drain();
   }
 

@@ -2,7 +2,7 @@ import type { AsyncResource } from 'node:async_hooks';
 import { withNumericCost } from '../costs/check';
 import { CostReporter } from '../costs/reporter';
 import { invalidField, PenstockError, shown } from '../errors';
-import { encodeTaskSpec, workflowServiceApplyStep, type Delivery, type TaskSpecInit } from '../gen/messages';
+import { workflowServiceApplyStep, type Delivery, type TaskSpecInit } from '../gen/messages';
 import { brand } from '../identity';
 import { checkOptions } from '../options';
 import { OutputWriter } from '../output/writer';
@@ -18,7 +18,6 @@ import { performance } from '../timers';
 import type { AnyCost, AnyTasks, NamedCosts, PayloadOf, TaskMap, TaskOptions, TaskParent } from '../task_types';
 import { injectTrace } from '../tracing';
 import { hasCode } from '../upsert';
-import { Writer } from '../wire';
 import { Checkpoints } from './checkpoints';
 import { taskStorage } from './current_task';
 import { FollowUps } from './follow_ups';
@@ -94,6 +93,11 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    */
   declare earlyFailure?: unknown;
   /**
+   * Whether the handler has called only `Promise.all`, or also a combinator that can outlast a failure or leave a branch.
+   * @internal
+   */
+  declare branching?: 'joined' | 'independent';
+  /**
    * In a batch: the async context inside this task's middleware.
    * @internal
    */
@@ -105,7 +109,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     this.#delivery = delivery;
     this.#index = index;
     this.#links = links;
-    if (delivery.followUps.length > 0) this.#followUps = new FollowUps(delivery.followUps);
+    if (delivery.followUps.length > 0) this.#followUps = new FollowUps('handler', delivery.followUps);
   }
 
   get id(): string {
@@ -295,7 +299,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** The scope of the body that enqueues, or undefined for the handler's own code. */
   #ownerOfFollowUp(): Scope | undefined {
     const body = this.#body;
-    if (body?.addFollowUp !== undefined) {
+    if (isRunningBody(body)) {
       this.#enqueuedInStep = true;
       return body;
     }
@@ -322,13 +326,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** @internal */
   addFollowUp(spec: TaskSpecInit): void {
-    const addToStep = this.#body?.addFollowUp;
-    if (addToStep !== undefined) {
-      const encoded = new Writer();
-      encodeTaskSpec(encoded, spec);
-      return addToStep(Buffer.from(encoded.written()));
-    }
-    (this.#followUps ??= new FollowUps()).add(spec);
+    const body = this.#body;
+    if (isRunningBody(body)) (body!.followUps ??= new FollowUps('step')).add(spec);
+    else (this.#followUps ??= new FollowUps('handler')).add(spec);
   }
 
   /** @internal */
@@ -473,6 +473,10 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     this.#abort?.abort(this.#cancelled);
     this.#cancelListeners?.forEach((listener) => listener());
   }
+}
+
+function isRunningBody(scope: Scope | undefined): boolean {
+  return scope?.operation?.kind === 'run' && !scope.returned;
 }
 
 function toFollowUp(spec: TaskSpecInit): TaskSpecInit {

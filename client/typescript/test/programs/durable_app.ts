@@ -13,3 +13,5 @@ export const worker = new Worker().handle('durable', async ({ nap = '1h' }, { st
 worker.handle('endless', async (_, { step }) => {
   for (let at = 0; ; at++) await step.run(`a${at}`, () => setTimeout(500));
 });
+
+worker.handle('races', (_, task) => Promise.race([setTimeout(1e6, 0, { ref: false }), task.step.run('a', () => 1)]));

@@ -2,7 +2,7 @@
 import { isError, orElse } from '../../worker/error_report';
 import type { Journal } from '../journal';
 import type { Operation } from '../operation';
-import { isUnread } from '../promises/graph';
+import { followRejection, isUnread } from '../promises/graph';
 import { isPostponement } from '../run_options';
 
 const wrappersMax = 2000;
@@ -15,6 +15,7 @@ export class FailureLedger {
 
   add(operation: Operation): void {
     this.all.push(operation);
+    followRejection(operation.node);
     if (operation.sequence > 0 && operation.step!.state !== 'completed') this.provisional.push(operation);
   }
 
@@ -48,10 +49,8 @@ export class FailureLedger {
     return this.sourcesOf(thrown).find(({ step }) => step?.state === 'completed');
   }
 
-  private isFinal({ name, kind, step }: Operation): boolean {
-    if (step?.handled || this.journal.handled.has(name)) return true;
-    // Older libraries stored only final failures.
-    return kind === 'run' && step?.endTime !== undefined && step.origin === undefined;
+  private isFinal({ name, step }: Operation): boolean {
+    return step?.handled || this.journal.handled.has(name);
   }
 
   /** The steps whose errors `thrown` is or wraps. The cause of a step's error does not count. */

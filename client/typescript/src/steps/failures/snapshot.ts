@@ -91,69 +91,52 @@ function isScalar(value: unknown): boolean {
   return typeof value !== 'object' || value === null || types.isDate(value);
 }
 
-class Encoder {
-  readonly snapshot: Snapshot = { thrown: null, table: [] };
-  private readonly sources = new Map<object, { index: number; role: Role }>();
+function sizeOf(value: unknown): number {
+  return Buffer.byteLength(JSON.stringify(value)) + 1;
+}
 
-  constructor(
-    thrown: unknown,
-    private room: number,
-  ) {
-    const role = (): Role => (isScalar(thrown) ? undefined : roleOfCause(thrown as object)) ?? 'error';
-    this.snapshot.thrown = orElse(() => this.encode(thrown, role()), null);
-    for (const [source, { index, role }] of this.sources)
-      orElse(() => this.fill(this.snapshot.table[index]!, source, role), undefined);
-  }
+/** The result has about `room` bytes at most. */
+export function takeSnapshot(thrown: unknown, room: number): StepValue {
+  const table: Entry[] = [];
+  const sources = new Map<object, { index: number; role: Role }>();
+  // JSON needs up to 6 bytes for one.
+  const fit = (text: string): string =>
+    text.length <= 64 || sizeOf(text) <= room / 2 ? text : cutMiddle(text, Math.max(64, room >> 3));
 
-  private fill({ members }: Entry, source: object, parent: Role): void {
-    // One large body leaves room for its siblings.
-    const reserve = parent === 'body' ? this.room / 4 : 0;
-    for (const [key, value, enumerable = true] of membersOf(source, parent)) {
-      if (this.room <= reserve) return;
-      const role = isScalar(value) ? parent : roleOf(value as object, key, parent);
-      if (role === undefined) continue;
-      const member: Member<Value> = [this.encode(key, role), this.encode(value, role), enumerable];
-      if (sizeOf(member) > this.room) continue;
-      this.room -= sizeOf(member);
-      members.push(member);
-    }
-  }
-
-  private encode(value: unknown, role: Role): Value {
-    if (typeof value === 'string') return this.fit(value);
+  function encode(value: unknown, role: Role): Value {
+    if (typeof value === 'string') return fit(value);
     if (value === null || typeof value === 'boolean') return value;
     if (typeof value === 'number') return Number.isFinite(value) ? value : ['number', String(value)];
     if (typeof value === 'bigint') return ['bigint', String(value)];
     if (typeof value === 'symbol') return ['symbol', value.description ?? ''];
     if (typeof value !== 'object') return ['undefined', ''];
     if (types.isDate(value)) return ['date', String(value.getTime())];
-    if (types.isUint8Array(value)) return ['bytes', Buffer.from(value.subarray(0, this.room)).toString('base64')];
-    return [this.sources.get(value)?.index ?? this.add(value, role)];
-  }
-
-  private add(value: object, role: Role): number {
+    if (types.isUint8Array(value)) return ['bytes', Buffer.from(value.subarray(0, room)).toString('base64')];
+    if (sources.has(value)) return [sources.get(value)!.index];
     const entry: Entry = { kind: isError(value) ? 'error' : Array.isArray(value) ? 'array' : 'object', members: [] };
     if (role === 'error' && entry.kind !== 'array') entry.classes = classesOf(value);
-    const body = responseBodies.get(value);
-    if (body !== undefined) entry.body = this.fit(body);
-    this.room -= sizeOf(entry);
-    this.sources.set(value, { index: this.sources.size, role });
-    return this.snapshot.table.push(entry) - 1;
+    if (responseBodies.has(value)) entry.body = fit(responseBodies.get(value)!);
+    room -= sizeOf(entry);
+    sources.set(value, { index: table.length, role });
+    return [table.push(entry) - 1];
   }
 
-  private fit(text: string): string {
-    // JSON needs up to 6 bytes for one.
-    return text.length <= 64 || sizeOf(text) <= this.room / 2 ? text : cutMiddle(text, Math.max(64, this.room >> 3));
+  function fill({ members }: Entry, source: object, parent: Role): void {
+    // One large body leaves room for its siblings.
+    const reserve = parent === 'body' ? room / 4 : 0;
+    for (const [key, value, enumerable = true] of membersOf(source, parent)) {
+      if (room <= reserve) return;
+      const role = isScalar(value) ? parent : roleOf(value as object, key, parent);
+      const member: Member<Value> | undefined = role && [encode(key, role), encode(value, role), enumerable];
+      if (member === undefined || sizeOf(member) > room) continue;
+      room -= sizeOf(member);
+      members.push(member);
+    }
   }
-}
 
-function sizeOf(value: unknown): number {
-  return Buffer.byteLength(JSON.stringify(value)) + 1;
-}
-
-/** The result has about `bytesMax` bytes at most. */
-export function takeSnapshot(thrown: unknown, bytesMax: number): StepValue {
-  return { data: Buffer.from(JSON.stringify(new Encoder(thrown, bytesMax).snapshot)), contentType };
+  const root = orElse(() => encode(thrown, (!isScalar(thrown) && roleOfCause(thrown as object)) || 'error'), null);
+  for (const [source, { index, role }] of sources) orElse(() => fill(table[index]!, source, role), undefined);
+  return { data: Buffer.from(JSON.stringify({ thrown: root, table } satisfies Snapshot)), contentType };
 }
 
 /** Older libraries, and those of other languages, leave only a type and a message. */

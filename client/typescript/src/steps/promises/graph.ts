@@ -1,11 +1,8 @@
 // The graph of which promise settles which, and what it reveals about a handler.
-import { inspect } from 'node:util';
-import { orElse } from '../../worker/error_report';
 import type { Tracker } from './tracker';
 
-const briefly = { depth: 0, colors: false, customInspect: false, maxStringLength: 0 };
-/** The `resolve` and `reject` functions of promises that are known to be resolved. */
-const spentResolvers = new WeakSet<object>();
+/** The callbacks that have settled an older promise, as `resolve` does in a race that is built with `new Promise`. */
+export const spentCallbacks = new WeakSet<object>();
 let clock = 0;
 
 export class PromiseNode {
@@ -13,9 +10,9 @@ export class PromiseNode {
   inputs: PromiseNode[] = [];
   readonly consumers: PromiseNode[] = [];
   kind: 'step' | 'async' | 'combinator' | undefined;
-  /** For the result of `then`: its arguments. */
-  callbacks: [onFulfilled: unknown, onRejected: unknown] | undefined;
-  /** For a combinator: it may have an input that is older than the tracker. */
+  /** For the result of `then`: its first argument, or null. */
+  onFulfilled: { name: string } | null | undefined;
+  /** For a combinator: it has an input that the tracker has not seen. */
   hasUntrackedInput = false;
   /** Whether it was awaited, chained or passed to a combinator, and whether that happened after it had settled. */
   subscribed = false;
@@ -23,24 +20,19 @@ export class PromiseNode {
   onSubscribe: (() => void) | undefined;
   /** It is derived from another promise, and its callback has not run yet. */
   awaitsCallback = false;
+  /** Undefined unless the failure of a step can reach it. */
+  rejected: boolean | undefined;
   /** 0 if it is older than its tracker. */
   createdAt = 0;
   private settledAt = 0;
-  private wasRejected: boolean | undefined;
 
   constructor(
-    private readonly promise: Promise<unknown>,
+    readonly promise: Promise<unknown>,
     readonly tracker: Tracker,
   ) {}
 
   get pending(): boolean {
     return this.settledAt === 0;
-  }
-
-  /** Node.js has no other way to see a rejection without handling it. */
-  get rejected(): boolean {
-    if (this.pending) return false;
-    return (this.wasRejected ??= orElse(() => /^[^{]*\{\s*<rejected>/.test(inspect(this.promise, briefly)), false));
   }
 
   get pendingInputs(): PromiseNode[] {
@@ -50,6 +42,11 @@ export class PromiseNode {
   /** Whether it waits for something other than a step, such as I/O, a timer or a call of its `resolve` function. */
   get isExternal(): boolean {
     return this.kind !== 'step' && this.pending && this.pendingInputs.length === 0;
+  }
+
+  /** Whether it waits for a promise that the tracker has not seen, and that may hide branches of the handler. */
+  get isCutOff(): boolean {
+    return this.hasUntrackedInput || (this.isExternal && (this.createdAt === 0 || this.awaitsCallback));
   }
 
   get waitingSince(): number {
@@ -69,13 +66,7 @@ export class PromiseNode {
   markSettled(): void {
     this.settledAt = ++clock;
     this.inputs = [];
-    if (isResolver(this.callbacks?.[0])) spentResolvers.add(this.callbacks[0]);
   }
-}
-
-/** Whether the engine created this function to settle a promise. */
-export function isResolver(callback: unknown): callback is (value: unknown) => void {
-  return typeof callback === 'function' && callback.name === '' && String(callback).endsWith('[native code] }');
 }
 
 function reachable(start: PromiseNode, next: (node: PromiseNode) => PromiseNode[]): Set<PromiseNode> {
@@ -94,14 +85,24 @@ export function upstreamOf(node: PromiseNode): Set<PromiseNode> {
  * has `lost`, or `nowhere` so far.
  */
 export function destinationOf(start: PromiseNode): 'open' | 'lost' | 'nowhere' {
-  const isDecided = (node: PromiseNode): boolean => !node.pending || spentResolvers.has(node.callbacks?.[0] as object);
+  const isDecided = (node: PromiseNode): boolean =>
+    !node.pending || (node.awaitsCallback && spentCallbacks.has(node.onFulfilled!));
   let lost = false;
   for (const node of reachable(start, (each) => (isDecided(each) ? [] : each.consumers))) {
-    const onlyCatches = node.callbacks !== undefined && !node.callbacks[0];
     if (isDecided(node)) lost = true;
-    else if (node !== start && node.consumers.length === 0 && !onlyCatches) return 'open';
+    else if (node !== start && node.consumers.length === 0 && node.onFulfilled !== null) return 'open';
   }
   return lost ? 'lost' : 'nowhere';
+}
+
+/** Observes where a failure goes. It skips promises without consumers, whose rejections must stay unhandled. */
+export function followRejection(step: PromiseNode): void {
+  step.rejected = true;
+  for (const node of reachable(step, ({ consumers }) => consumers.filter(({ pending }) => pending))) {
+    if (node.rejected !== undefined || node.consumers.length === 0) continue;
+    node.rejected = false;
+    void Promise.prototype.then.call(node.promise, undefined, () => (node.rejected = true));
+  }
 }
 
 /** Whether no code has caught this rejection: it has reached nobody, or only a combinator that is still waiting. */

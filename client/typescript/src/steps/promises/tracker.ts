@@ -6,33 +6,11 @@ import { createHook } from 'node:async_hooks';
 import { promiseHooks } from 'node:v8';
 import { taskStorage } from '../../worker/current_task';
 import { scopes } from '../scope';
-import { isResolver, PromiseNode } from './graph';
+import { PromiseNode, spentCallbacks } from './graph';
 
-export interface TrackerEvents {
-  onSettled: () => void;
-  /** An input of a combinator, such as `Promise.race`, has settled. `pass` tells the combinator. */
-  onInput: (combinator: PromiseNode, pass: () => void) => void;
-}
-
-// eslint-disable-next-line @typescript-eslint/no-extraneous-class -- lets a subclass add private fields to any object
-class Existing {
-  constructor(target: object) {
-    return target;
-  }
-}
-
-/** Stores a promise's node in a private field. A WeakMap is much slower, and a property would appear in logs. */
-class NodeField extends Existing {
-  #node: PromiseNode | undefined;
-
-  static get(promise: object): PromiseNode | undefined {
-    return #node in promise ? promise.#node : undefined;
-  }
-
-  static set(promise: object, node: PromiseNode): void {
-    new NodeField(promise).#node = node;
-  }
-}
+/** The hidden property of a promise that has its node. A WeakMap is much slower. */
+const nodeKey = Symbol('node');
+export const nodeOf = (promise: object): PromiseNode | undefined => (promise as { [nodeKey]?: PromiseNode })[nodeKey];
 
 let activeTrackers = 0;
 let stopHooks: () => void;
@@ -47,21 +25,26 @@ const ioHook = createHook({
 
 // The state of the current microtask.
 let newest: { node: PromiseNode; parent: Promise<unknown> | undefined } | undefined;
-/** Promises that may be the result of the combinator that is running. */
-let candidates: PromiseNode[] = [];
+/** The promise whose callback is running. */
+let derived: PromiseNode | undefined;
 /** The promise for which the engine is calling a thenable. */
 let adopter: PromiseNode | undefined;
-let inFinally = false;
 
 /** Tracks the promises of one run. */
 export class Tracker {
   active = false;
+  /** It has started after the handler. */
+  isLate = true;
   /** Whether code outside steps has started a timer or I/O. */
   hasStartedIo = false;
   /** Pending promises that are not derived from another one. */
   readonly sources = new Set<PromiseNode>();
 
-  constructor(readonly events: TrackerEvents) {}
+  constructor(
+    readonly onSettled: () => void,
+    /** An input of a combinator, such as `Promise.race`, has settled. `pass` tells the combinator. */
+    readonly onInput: (combinator: PromiseNode, pass: () => void) => void,
+  ) {}
 
   start(): void {
     this.active = true;
@@ -81,10 +64,10 @@ export class Tracker {
   }
 
   track(promise: Promise<unknown>): PromiseNode {
-    let node = NodeField.get(promise);
+    let node = nodeOf(promise);
     if (node !== undefined) return node;
-    NodeField.set(promise, (node = new PromiseNode(promise, this)));
-    if (isPlain(promise)) Reflect.setPrototypeOf(promise, TrackedPromise.prototype);
+    Reflect.defineProperty(promise, nodeKey, { value: (node = new PromiseNode(promise, this)) });
+    if (Object.getPrototypeOf(promise) === Promise.prototype) Reflect.setPrototypeOf(promise, TrackedPromise.prototype);
     return node;
   }
 }
@@ -96,44 +79,24 @@ class TrackedPromise<Value> extends Promise<Value> {
     onFulfilled?: ((value: Value) => Fulfilled | PromiseLike<Fulfilled>) | null,
     onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
   ): Promise<Fulfilled | Rejected> {
-    const node = NodeField.get(this);
-    if (!node?.tracker.active || !node.pending) return super.then(onFulfilled, onRejected);
-    if (!inFinally && isResolver(onFulfilled) && isResolver(onRejected)) {
-      const combinator = combinatorOf(node);
-      if (combinator !== undefined) {
-        combinator.kind = 'combinator';
-        node.feed(combinator);
-        const relay = (resolver: (value: unknown) => unknown) => (value: unknown) =>
-          node.tracker.events.onInput(combinator, () => resolver(value));
-        return super.then(relay(onFulfilled), relay(onRejected)) as Promise<never>;
-      }
-      if (adopter !== undefined) {
-        node.feed(adopter);
-        return super.then(onFulfilled, onRejected) as Promise<never>;
-      }
-    }
-    const derived = super.then(onFulfilled, onRejected);
-    const consumer = node.tracker.track(derived);
+    const result = super.then(onFulfilled, onRejected);
+    const node = nodeOf(this);
+    if (!node?.tracker.active || !node.pending) return result;
+    const consumer = node.tracker.track(result);
     consumer.markCreated(true);
-    consumer.callbacks = [onFulfilled, onRejected];
-    node.feed(consumer);
-    return derived;
-  }
-
-  override finally(onFinally?: (() => void) | null): Promise<Value> {
-    inFinally = true;
-    try {
-      return super.finally(onFinally);
-    } finally {
-      inFinally = false;
-    }
+    consumer.onFulfilled = onFulfilled || null;
+    if (adopter !== undefined && onFulfilled && onRejected) {
+      node.feed(adopter);
+      consumer.inputs.push(node);
+    } else node.feed(consumer);
+    return result;
   }
 }
 
 // `await`, `then` and the combinators all read this property.
 void Object.defineProperty(TrackedPromise.prototype, 'constructor', {
   get(this: object): unknown {
-    const node = NodeField.get(this);
+    const node = nodeOf(this);
     if (node === undefined) return Promise;
     node.subscribed = true;
     node.onSubscribe?.();
@@ -146,20 +109,7 @@ void Object.defineProperty(TrackedPromise.prototype, 'constructor', {
   },
 });
 
-function isPlain(promise: object): boolean {
-  return Object.getPrototypeOf(promise) === Promise.prototype;
-}
-
-/** A combinator creates its result, and then calls `Promise.resolve(input).then` for each input. */
-function combinatorOf(input: PromiseNode): PromiseNode | undefined {
-  if (input !== newest?.node || newest.parent !== undefined) return undefined;
-  const isResult = (node: PromiseNode): boolean =>
-    node !== input && node.kind !== 'async' && node.pending && !node.subscribed;
-  candidates.length = candidates.findLastIndex(isResult) + 1;
-  return candidates.at(-1);
-}
-
-function currentTracker(): Tracker | undefined {
+export function currentTracker(): Tracker | undefined {
   const tracker = (scopes.getStore() ?? taskStorage.getStore()?.scheduler)?.tracker;
   return tracker?.active ? tracker : undefined;
 }
@@ -170,39 +120,36 @@ function init(promise: Promise<unknown>, parent: Promise<unknown> | undefined): 
   const tracker = currentTracker();
   if (tracker === undefined) return;
   // `await` wraps its operand in a child of the async function's promise, and subscribes to it without `then`.
-  if (parent && previous?.parent && previous.node === NodeField.get(parent) && !previous.node.subscribed) {
+  if (parent && previous?.parent && previous.node === nodeOf(parent) && !previous.node.subscribed) {
     const waiter = tracker.track(previous.parent);
     waiter.kind = 'async';
     waiter.inputs = [];
     previous.node.awaitsCallback = false;
     return previous.node.feed(waiter);
   }
-  const result = candidates.at(-1);
-  if (parent && result?.subscribed === false && !NodeField.get(parent)) result.hasUntrackedInput = true;
   const node = tracker.track(promise);
   node.markCreated(parent !== undefined);
   if (promise instanceof TrackedPromise) newest = { node, parent };
-  if (parent !== undefined) return;
-  candidates.push(node);
-  tracker.sources.add(node);
+  if (parent === undefined) tracker.sources.add(node);
 }
 
 function settled(promise: Promise<unknown>): void {
-  const node = NodeField.get(promise);
+  const node = nodeOf(promise);
   if (!node?.tracker.active) return;
   node.markSettled();
-  node.tracker.sources.delete(node);
-  node.tracker.events.onSettled();
+  const callback = node.tracker.sources.delete(node) && derived?.onFulfilled;
+  // The `resolve` function of a promise has no name.
+  if (callback && callback.name === '' && node.createdAt < derived!.createdAt) spentCallbacks.add(callback);
+  node.tracker.onSettled();
 }
 
 function before(promise: Promise<unknown>): void {
   resetMicrotask();
-  const node = NodeField.get(promise);
-  if (node?.awaitsCallback) node.awaitsCallback = false;
+  const node = nodeOf(promise);
+  if (node?.awaitsCallback) (derived = node).awaitsCallback = false;
   else adopter = node;
 }
 
 function resetMicrotask(): void {
-  newest = adopter = undefined;
-  if (candidates.length > 0) candidates = [];
+  newest = derived = adopter = undefined;
 }
