@@ -56,6 +56,12 @@ const edits: [name: string, step: string, message: RegExp, program: Program][] =
     (step) => choose(step).then(() => step.map('all', 'echo', broken()).then(undefined, () => newStep(step))),
   ],
   [
+    'a TypeError after the last stored step',
+    'go',
+    /TypeError: no currency/,
+    async (step) => (await original(step), Promise.reject(new TypeError('no currency'))),
+  ],
+  [
     'a new deferred task',
     'all',
     /new step undo/,
@@ -69,6 +75,7 @@ for (const [name, step, message, program] of edits) {
     const stop = await stopOf(task);
     assert.deepEqual([stop.reason, stop.step], ['mismatch', step]);
     assert.match(stop.message, message);
+    assert.equal((await client.get(task)).error!.type, 'step');
     rollBack();
     assert.deepEqual([await task.result(), newBodies, deaths], ['done', 0, []]);
     assert.match(lines[0]!, new RegExp(`${task.id}.* stopped .*step ${step}`));
@@ -93,6 +100,14 @@ for (const [name, waits] of Object.entries(changedWaits)) {
     assert.match((await stopOf(task)).message, /step wait: it waits for the signal b|step pick: its cases differ/);
   });
 }
+
+test("a step's TypeError is no mismatch", async (t) => {
+  const fails: Program = async (step) => (
+    await original(step),
+    step.run('a', () => Promise.reject(new TypeError('x')))
+  );
+  assert.equal((await client.wait((await deploy(t, original, fails)).task.id)).state, 'dead');
+});
 
 test('a snooze before the first step is no mismatch', async (t) => {
   const { task } = await deploy(t, original, () => Promise.reject(new Snooze('1h')));

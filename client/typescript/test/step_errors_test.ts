@@ -54,6 +54,15 @@ test('a snapshot has no request, headers or URL', () => {
   assert.doesNotMatch(String(takeSnapshot(new AggregateError(errors), 50_000).data), /hunter2/);
 });
 
+test('reading a property that is not stored throws', () => {
+  const error = copy(Object.assign(new Error('failed'), { meta: { a: 1 }, response: new Response('') }));
+  assert.throws(() => error.meta, { name: 'TypeError', message: /meta.*only scalar properties/ });
+  assert.throws(() => error.response.headers, /headers/);
+  assert.deepEqual(Object.keys(error), ['response']);
+  error.meta = { a: 2 };
+  assert.equal(error.meta.a, 2);
+});
+
 test('a snapshot is bounded', () => {
   const data = Array.from({ length: 20_000 }, (_, id) => ({ id }));
   const error = Object.assign(new Error('big'), { body: '\0'.repeat(1e6), response: { status: 500, data } });

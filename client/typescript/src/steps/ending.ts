@@ -1,6 +1,6 @@
 // Decides whether what a durable handler returned or threw is the outcome of its run.
 import { PenstockError } from '../errors';
-import { decisionIn, reportError } from '../worker/error_report';
+import { decisionIn, isInstance, reportError } from '../worker/error_report';
 import { RetryError } from '../worker/outcomes';
 import { mismatch, WorkflowStopped } from './errors';
 import type { FailureLedger } from './failures/ledger';
@@ -17,6 +17,12 @@ export function mismatchAtEnd(uncalled: string, [returned, value]: Ending): Erro
   if (isPostponement(decision) || (decision instanceof RetryError && decision.delay !== undefined)) return undefined;
   const { type, message } = reportError(value, 512);
   return mismatch(uncalled, `it is stored, but the replay threw first (${type}: ${message})`, { cause: value });
+}
+
+/** A programming error in a replay suggests that the code does not fit the stored results. */
+export function mismatchOfBug(last: string | undefined, cause: unknown): Error | undefined {
+  const isBug = [TypeError, ReferenceError].some((type) => isInstance(cause, type) && cause.constructor === type);
+  return last && isBug ? mismatch(last, `the replay threw after it (${String(cause)})`, { cause }) : undefined;
 }
 
 /** `open` has the steps that were not delivered. */

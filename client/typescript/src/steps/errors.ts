@@ -37,10 +37,6 @@ export class StepInterrupted extends Error {
 
 /** Ends a run whose code cannot continue the workflow. Only middleware, hooks and batch handlers see it. */
 export class WorkflowStopped extends RejectError {
-  static {
-    brand(this, 'WorkflowStopped');
-  }
-
   override readonly name: string = 'WorkflowStopped';
 
   constructor(

@@ -20,7 +20,6 @@ const overheadBytes = 1024;
 
 export class FanOut {
   private readonly page = new Writer();
-  private pageTasks = 0;
   private readonly item = new Writer();
   private index = 0;
   private fingerprint = 0;
@@ -54,7 +53,9 @@ export class FanOut {
           const final = this.task.descendants && !this.isStored && (await prepareChild(this.task, this.links, child)());
           const hasRoom = this.encode(child, final || undefined) || (await this.flush(false));
           isReading = true;
-          if (!hasRoom || !this.append()) return this.step!;
+          if (!hasRoom) return this.step!;
+          if (!this.isStored) this.page.copy(this.item.buffer, 0, this.item.pos);
+          if (!this.advance(1)) return this.step!;
         }
       }
     } catch (error) {
@@ -75,15 +76,7 @@ export class FanOut {
     this.item.pos = 0;
     encodeApplyStepRequestMap(this.item, { tasks: [final ?? spec], fingerprints: [this.fingerprint] });
     const room = Math.min(pageBytesMax, this.links.limits.message) - overheadBytes - this.page.pos;
-    return this.pageTasks === 0 || (this.pageTasks < pageTasksMax && this.item.pos <= room);
-  }
-
-  private append(): boolean {
-    if (!this.isStored) {
-      this.page.copy(this.item.buffer, 0, this.item.pos);
-      this.pageTasks++;
-    }
-    return this.advance(1);
+    return this.page.pos === 0 || (this.index - (this.step?.nextOffset ?? 0) < pageTasksMax && this.item.pos <= room);
   }
 
   /** Returns false after the last item of a step that has failed before it was sealed. */
@@ -101,9 +94,9 @@ export class FanOut {
   /** Returns whether the broker wants more. */
   private async flush(last: boolean): Promise<boolean> {
     await this.task.scheduler!.admit(this.operation);
-    encodeApplyStepRequestMap(this.page, { offset: this.index - this.pageTasks, last, maxFailures: this.maxFailures });
+    encodeApplyStepRequestMap(this.page, { offset: this.step?.nextOffset, last, maxFailures: this.maxFailures });
     this.step = await this.task.scheduler!.journal.apply(this.operation.header, this.page.written());
-    this.page.pos = this.pageTasks = 0;
+    this.page.pos = 0;
     return needsItems(this.step) && this.step.nextOffset >= this.index;
   }
 

@@ -17,6 +17,8 @@ export class Journal {
   /** -1 if the handler has never suspended. */
   suspendedSequence = -1;
   loaded = false;
+  /** The last stored step, if the task's death can affect other tasks: it has a parent, or a step other than `run`. */
+  lastShared: string | undefined;
   signalAvailable = false;
   canHold = false;
   /** Counts the new steps of this run as stored. */
@@ -105,6 +107,7 @@ export class Journal {
   /** Responses can overtake each other, so nothing here moves backward. */
   private learn(steps: api.Step[], history: api.StepHistory | undefined): void {
     for (const { sequence } of steps) if (sequence > this.known) this.afterGap.add(sequence);
+    this.lastShared = steps.findLast(({ kind }) => this.task.parent || kind !== 'run')?.name ?? this.lastShared;
     while (this.afterGap.delete(this.known + 1)) this.known++;
     this.lastSequence = Math.max(this.lastSequence, history?.lastSequence ?? 0);
     this.signalAvailable ||= history?.signalAvailable ?? false;

@@ -10,8 +10,8 @@ export interface Action<Value = unknown> {
   size?: number;
   /** Throws if the stored step differs from this call. */
   check?: (step: Step) => void;
-  /** Creates the step, or continues a stored one that is incomplete. */
-  apply: (operation: Operation) => Promise<Step>;
+  /** Creates the step, or continues a stored one that is incomplete. A read has none. */
+  apply?: (operation: Operation) => Promise<Step>;
   /** Returns the value of a step that has ended. */
   read: (step: Step, operation: Operation) => Value | Promise<Value>;
 }
@@ -27,8 +27,6 @@ export class ApplicationError extends Error {
 export class Operation {
   /** It is `held` by the replay gate, `waiting` for the broker or its next attempt, and `ready` to be delivered. */
   phase: 'held' | 'working' | 'waiting' | 'ready' | 'delivered' = 'waiting';
-  /** For a read. */
-  fetch: (() => unknown) | undefined;
   /** The stored wait that this one takes over. */
   replaces: string | undefined;
   /** Its iterator runs only to compare the items, so what it emits or logs is a repetition. */

@@ -12,8 +12,8 @@ import { isInstance } from '../worker/error_report';
 import { Release } from '../worker/outcomes';
 import type { TaskContext } from '../worker/task_context';
 import { cut } from '../worker/text';
-import { checkEnding, mismatchAtEnd, type Ending } from './ending';
-import { ChildFailed, mismatch, outcomeOfStepError, Suspended, WorkflowStopped } from './errors';
+import { checkEnding, mismatchAtEnd, mismatchOfBug, type Ending } from './ending';
+import { mismatch, outcomeOfStepError, Suspended, WorkflowStopped } from './errors';
 import { abortedSteps } from './failures/aborts';
 import { FailureLedger } from './failures/ledger';
 import { Journal } from './journal';
@@ -109,7 +109,7 @@ export class Scheduler {
   /** Reads something that is not part of the history, such as a page of results. No outcome can overtake the read. */
   read<Value>(name: string, fetch: () => Value | Promise<Value>): Promise<Value> {
     const operation = this.add(name, 'read');
-    operation.fetch = fetch;
+    operation.action = { read: fetch };
     operation.phase = 'working';
     void scopes.run({}, () => this.begin(operation, []));
     return operation.promise as Promise<Value>;
@@ -138,12 +138,6 @@ export class Scheduler {
     for (const operation of this.open) operation.released = true;
   }
 
-  /** Whether the error concerns only this task of a batch. */
-  owns(error: unknown): boolean {
-    if (!isInstance(error, ChildFailed)) return error === this.halt && error !== undefined;
-    return this.failures.all.some(({ failure }) => failure!.error === error);
-  }
-
   /** What a handler emits while its run ends, as in a `finally` block, is not part of a replay. */
   keepOutput(): void {
     if (!this.stopped) this.task.output?.keep();
@@ -155,8 +149,7 @@ export class Scheduler {
   }
 
   get runsBody(): boolean {
-    for (const { kind, phase } of this.open) if (kind === 'run' && phase === 'working') return true;
-    return false;
+    return [...this.open].some(({ kind, phase }) => kind === 'run' && phase === 'working');
   }
 
   /**
@@ -180,6 +173,8 @@ export class Scheduler {
       ? this.gate.find(({ origin }) => (origin?.afterSequence ?? 0) <= this.delivered)?.name
       : this.task.delivery.firstStep;
     if (uncalled) this.halt ??= mismatchAtEnd(uncalled, [returned, value]);
+    else if (!returned && this.task.delivery.hasSteps && !this.failures.has(value))
+      this.halt ??= mismatchOfBug(this.journal.lastShared, value);
     for (const operation of this.open) {
       clearTimeout(operation.retryTimer);
       if (!returned || this.halt !== undefined || operation.kind === 'read') continue;
@@ -263,7 +258,7 @@ export class Scheduler {
     try {
       // A map is admitted after it has read its items, because its iterator may call stored steps.
       if (operation.kind !== 'map') await this.admit(operation);
-      const step = await (operation.applying = operation.action!.apply(operation));
+      const step = await (operation.applying = operation.action!.apply!(operation));
       const polled = this.journal.steps.get(operation.name);
       this.onChecked(operation);
       this.update(operation, polled?.sequence ? polled : step);
@@ -290,9 +285,9 @@ export class Scheduler {
   }
 
   private async valueOf(operation: Operation): Promise<unknown> {
-    const { step, action, fetch } = operation;
+    const { kind, step, action } = operation;
     try {
-      return await (step && hasEnded(step) ? action?.read(step, operation) : fetch?.());
+      return await (kind === 'read' || (step && hasEnded(step)) ? action?.read(step!, operation) : undefined);
     } catch (error) {
       return this.fail(operation, error);
     }
@@ -346,7 +341,7 @@ export class Scheduler {
     // A handler that waits for no step may take as long as it likes.
     if (!usage.needsAny(this.open) || this.postpone('gate', patience) || this.renameWait()) return false;
     const [other] = this.held.keys();
-    const problem = other ? `called the new step ${other.name} instead` : 'did not call it';
+    const problem = other ? `called the new step ${other.name} instead` : 'did not call it at this point';
     this.stop(missing.name, mismatch(missing.name, `it is stored, but the replay ${problem}`));
     return false;
   }
@@ -437,7 +432,7 @@ export class Scheduler {
     if (this.markers.size > 0) await this.recordRaces();
     const value = await this.valueOf(operation);
     // The promise graph can outlive the step, so it must not retain the result.
-    operation.action = operation.applying = operation.fetch = undefined;
+    operation.action = operation.applying = undefined;
     this.ready.splice(this.ready.indexOf(operation), 1);
     if (operation.failure) this.failures.add(operation);
     if (this.stopped) return;

@@ -13,7 +13,6 @@ import type { ChildOptions } from '../workflows/types';
 import { prepareChild, type PreparedChild } from './children';
 import { ChildFailed, mismatch } from './errors';
 import { FanOut } from './fan_out';
-import type { Journal } from './journal';
 import { mapResults } from './map_results';
 import { ApplicationError, type Action, type Operation } from './operation';
 import { decodeResult, decodeSignal } from './results';
@@ -29,23 +28,21 @@ const nothing = (): undefined => undefined;
 
 export class TaskSteps {
   readonly scheduler: Scheduler;
-  private readonly journal: Journal;
-  private readonly names = new Set<string>();
+  readonly names = new Set<string>();
 
   constructor(
     private readonly task: TaskContext,
     private readonly links: ContextLinks,
   ) {
     this.scheduler = new Scheduler(task);
-    this.journal = this.scheduler.journal;
-  }
-
-  get wasUsed(): boolean {
-    return this.names.size > 0;
   }
 
   run(name: string, body: Body, options?: StepOptions): Promise<unknown> {
-    return this.start(name, 'run', () => new RunStep(this.task, this.journal, this.links.limits, body, options));
+    return this.start(
+      name,
+      'run',
+      () => new RunStep(this.task, this.scheduler.journal, this.links.limits, body, options),
+    );
   }
 
   sleep(name: string, duration: Span): Promise<void> {
@@ -75,7 +72,7 @@ export class TaskSteps {
   patched(name: string): Promise<boolean> {
     return this.scheduler.read(typeof name === 'string' ? name : shown(name), () => {
       checkStepName(name, new Set());
-      return this.journal.patched(name, this.scheduler.gate.uncalled.size === 0);
+      return this.scheduler.journal.patched(name, this.scheduler.gate.uncalled.size === 0);
     });
   }
 
@@ -119,7 +116,7 @@ export class TaskSteps {
       checkFanOutKey(child.cache);
       // The caller may reuse its array before the items are read.
       const source = Array.isArray(items) ? items.slice() : items;
-      const apply: Action['apply'] = (operation) =>
+      const apply = (operation: Operation): Promise<api.Step> =>
         new FanOut(this.task, this.links, operation, child, maxFailures).send(source);
       return { apply, read: completed };
     });
@@ -137,7 +134,7 @@ export class TaskSteps {
   /** A step that one request creates, and that the broker ends. */
   private action<Value>(request: Request, read: (step: api.Step) => Value | Promise<Value>): Action<Value> {
     return {
-      apply: async (operation) => this.journal.apply({ ...operation.header, ...(await request(operation)) }),
+      apply: async (operation) => this.scheduler.journal.apply({ ...operation.header, ...(await request(operation)) }),
       read: (step) => read(completed(step)),
     };
   }
@@ -183,7 +180,7 @@ export class TaskSteps {
     const codec = this.links.codecs?.[step.type]?.result;
     let offset = 0;
     const read = async (): Promise<PromiseSettledResult<unknown>[]> => {
-      const { children, nextOffset } = included ?? (await this.journal.results(step.name, offset));
+      const { children, nextOffset } = included ?? (await this.scheduler.journal.results(step.name, offset));
       offset = nextOffset;
       return children.map((child) =>
         child.state === 'completed'
@@ -197,7 +194,7 @@ export class TaskSteps {
 
   /** The result of a child of this type, or else a signal. */
   private async decode(step: api.Step, type?: string): Promise<unknown> {
-    const { result } = await this.journal.complete(step);
+    const { result } = await this.scheduler.journal.complete(step);
     return type === undefined
       ? decodeSignal(result)
       : decodeResult(step.name, result, this.links.codecs?.[type]?.result);

@@ -3,10 +3,11 @@ import { AsyncResource } from 'node:async_hooks';
 import { ConversionError } from '../codecs';
 import { shown } from '../errors';
 import { decodeValue, type Codecs } from '../payload';
+import { ChildFailed } from '../steps/errors';
 import { wrapCombinators } from '../steps/promises/combinators';
 import { traceBatch, traceRun } from '../tracing';
 import { taskStorage } from './current_task';
-import { isError, reportError } from './error_report';
+import { isError, isInstance, reportError } from './error_report';
 import type { BatchHandler, Middleware } from './handlers';
 import { RejectError, Snooze } from './outcomes';
 import type { Registry } from './registry';
@@ -84,8 +85,8 @@ export class Executor {
     results.forEach((result, i) => {
       const task = readable[i]!;
       if (result.status === 'fulfilled') return settleAfterSteps(settle, task, true, result.value);
-      const owner = (durable ??= readable.filter(({ scheduler }) => scheduler)).find(({ scheduler }) =>
-        scheduler!.owns(result.reason),
+      const owner = (durable ??= readable.filter(({ scheduler }) => scheduler)).find((each) =>
+        owns(each, result.reason),
       );
       settleAfterSteps(settle, task, false, (owner ?? task) === task ? result.reason : new Snooze(0));
     });
@@ -113,6 +114,12 @@ export class Executor {
     }
     return payload ?? normalize(payload);
   }
+}
+
+/** Whether a step of this task threw the error, which then does not concern the other tasks of its batch. */
+function owns({ scheduler }: TaskContext, error: unknown): boolean {
+  const { failures, halt } = scheduler!;
+  return isInstance(error, ChildFailed) ? failures.has(error) : halt !== undefined && error === halt;
 }
 
 function settleAfterSteps(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {

@@ -158,7 +158,7 @@ function writeFailed(
   // The message leaves at least half of the room to the stack.
   const report = reportError(thrown, bytesMax >> 1);
   const message = note === undefined ? report.message : cutMiddle(`${report.message} (${note})`, bytesMax >> 1);
-  const type = failed.childFailed ? 'child failed' : report.type;
+  const type = failed.childFailed ? 'child failed' : failed.stop ? 'step' : report.type;
   const room = bytesMax - Buffer.byteLength(message);
   const deliberate = (isInstance(thrown, RejectError) || isInstance(thrown, RetryError)) && report.cause === undefined;
   const detail = deliberate || !isError(thrown) || room <= 64 ? '' : cutMiddle(formatReport(report), room);

@@ -333,7 +333,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** @internal */
   get hasCalledStep(): boolean {
-    return this.#steps?.wasUsed === true;
+    return Boolean(this.#steps?.names.size);
   }
 
   /** @internal */

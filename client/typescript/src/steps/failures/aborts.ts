@@ -7,7 +7,7 @@ import { destinationOf } from '../promises/graph';
 
 /** Returns the names of the aborted steps once their failures are stored. */
 export async function abortedSteps(open: Set<Operation>, isAbandoned: (each: Operation) => boolean): Promise<string[]> {
-  const running = [...open].filter(({ kind, phase, applying }) => kind === 'run' && phase === 'working' && applying);
+  const running = [...open].filter(({ kind, phase, applying }) => kind === 'run' && phase === 'working' && !!applying);
   if (running.length === 0) return [];
   const failedBefore = new Set(running.filter(({ failure }) => failure));
   await new Promise<void>((resolve) => setImmediate(resolve));

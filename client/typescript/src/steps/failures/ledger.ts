@@ -19,6 +19,10 @@ export class FailureLedger {
     if (operation.sequence > 0 && operation.step!.state !== 'completed') this.provisional.push(operation);
   }
 
+  has(error: unknown): boolean {
+    return this.all.some(({ failure }) => failure!.error === error);
+  }
+
   /** The steps whose failures the handler may have acted on, and which are not final yet. */
   caught(): string[] {
     this.provisional = this.provisional.filter((operation) => !this.isFinal(operation));

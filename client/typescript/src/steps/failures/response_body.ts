@@ -1,5 +1,5 @@
 // The error of a `fetch` often has a Response whose body the handler reads. This copies that body for replays.
-import { clearTimeout, setTimeout } from '../../timers';
+import { performance, settlesWithin } from '../../timers';
 import { orElse } from '../../worker/error_report';
 
 const bytesMax = 64 << 10;
@@ -15,20 +15,16 @@ function isUnreadResponse(value: unknown): value is Response {
 export async function copyResponseBody(thrown: unknown): Promise<void> {
   const error = thrown as { response?: unknown; cause?: unknown };
   const response = orElse(() => [thrown, error.response, error.cause].find(isUnreadResponse), undefined);
-  const reader = orElse(
-    () => (response?.body?.locked === false ? response.clone().body?.getReader() : undefined),
-    undefined,
-  );
+  const reader = orElse(() => response?.clone().body?.getReader(), undefined);
   if (response === undefined || reader === undefined) return;
-  let timer: NodeJS.Timeout | undefined;
-  const expired = new Promise<undefined>((resolve) => (timer = setTimeout(() => resolve(undefined), patience)));
+  const deadline = performance.now() + patience;
   for (let bytes = Buffer.alloc(0); bytes.length <= bytesMax;) {
-    const chunk = await Promise.race([reader.read().catch(() => undefined), expired]);
+    const next = reader.read().catch(() => undefined);
+    const chunk = (await settlesWithin(next, deadline - performance.now())) ? await next : undefined;
     if (chunk?.done) responseBodies.set(response, new TextDecoder().decode(bytes));
     if (!ArrayBuffer.isView(chunk?.value)) break;
     bytes = Buffer.concat([bytes, chunk.value as Uint8Array]);
   }
-  clearTimeout(timer);
   // The handler gets a stream's error when it reads the original.
   reader.cancel().catch(() => undefined);
 }

@@ -13,6 +13,8 @@ import { responseBodies, restoreResponseBody } from './response_body';
 
 const contentType = 'application/vnd.penstock.js-error+json';
 const responseKeys = ['status', 'statusCode', 'statusText', 'ok', 'body', 'data', 'text'];
+/** Loggers read these of every error, so they must not throw. */
+const loggedKeys = ['name', 'message', 'stack', 'cause', 'errors'];
 
 /** Values that have a text form. Only older releases stored URLs, maps, sets and headers. */
 const parsers = {
@@ -35,6 +37,7 @@ const containers = {
 };
 
 type Value = string | number | boolean | null | [index: number] | [type: keyof typeof parsers, text: string];
+type Snapshot = { thrown: Value; table: Entry[] };
 type Member<Each> = [key: Each, value: Each, enumerable?: boolean];
 /** Decides which members of an object are stored. */
 type Role = 'error' | 'response' | 'body';
@@ -45,11 +48,8 @@ interface Entry {
   /** Of a Response. */
   body?: string;
   members: Member<Value>[];
-}
-
-interface Snapshot {
-  thrown: Value;
-  table: Entry[];
+  /** The names of the members that are left out. */
+  dropped?: string[];
 }
 
 /** The role of an error's cause or member. */
@@ -62,8 +62,10 @@ function roleOfResponse(value: object): Role | undefined {
   return 'status' in value || 'statusCode' in value ? 'response' : undefined;
 }
 
-/** Undefined for an object that is left out. */
-function roleOf(value: object, key: unknown, parent: Role): Role | undefined {
+/** Undefined for a value that is left out. */
+function roleOf(value: unknown, key: unknown, parent: Role): Role | undefined {
+  if (parent === 'response' && !responseKeys.includes(key as string)) return undefined;
+  if (!isObject(value)) return parent;
   if (parent !== 'error' || key === 'body')
     return Array.isArray(value) || types.isUint8Array(value) || prototypesOf(value).length === 0 ? 'body' : undefined;
   if (key === 'response') return roleOfResponse(value);
@@ -75,7 +77,7 @@ function* membersOf(source: object, role: Role): Iterable<Member<unknown>> {
   if (Array.isArray(source)) return yield* source.entries();
   const keys = new Set(
     role === 'response'
-      ? responseKeys.filter((key) => key in source)
+      ? [...responseKeys, 'headers', 'url'].filter((key) => key in source)
       : [source, ...prototypesOf(source)].flatMap((each) => Object.getOwnPropertyNames(each)),
   );
   // A long stack must not displace other properties.
@@ -87,8 +89,8 @@ function* membersOf(source: object, role: Role): Iterable<Member<unknown>> {
   }
 }
 
-function isScalar(value: unknown): boolean {
-  return typeof value !== 'object' || value === null || types.isDate(value);
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !types.isDate(value);
 }
 
 function sizeOf(value: unknown): number {
@@ -121,20 +123,21 @@ export function takeSnapshot(thrown: unknown, room: number): StepValue {
     return [table.push(entry) - 1];
   }
 
-  function fill({ members }: Entry, source: object, parent: Role): void {
+  function fill(entry: Entry, source: object, parent: Role): void {
     // One large body leaves room for its siblings.
     const reserve = parent === 'body' ? room / 4 : 0;
     for (const [key, value, enumerable = true] of membersOf(source, parent)) {
       if (room <= reserve) return;
-      const role = isScalar(value) ? parent : roleOf(value as object, key, parent);
+      const role = roleOf(value, key, parent);
       const member: Member<Value> | undefined = role && [encode(key, role), encode(value, role), enumerable];
-      if (member === undefined || sizeOf(member) > room) continue;
-      room -= sizeOf(member);
-      members.push(member);
+      const fits = member !== undefined && sizeOf(member) <= room;
+      room -= sizeOf(fits ? member : key);
+      if (fits) entry.members.push(member);
+      else if (typeof key === 'string' && !loggedKeys.includes(key)) (entry.dropped ??= []).push(key);
     }
   }
 
-  const root = orElse(() => encode(thrown, (!isScalar(thrown) && roleOfCause(thrown as object)) || 'error'), null);
+  const root = orElse(() => encode(thrown, (isObject(thrown) && roleOfCause(thrown)) || 'error'), null);
   for (const [source, { index, role }] of sources) orElse(() => fill(table[index]!, source, role), undefined);
   return { data: Buffer.from(JSON.stringify({ thrown: root, table } satisfies Snapshot)), contentType };
 }
@@ -147,6 +150,16 @@ function snapshotOf({ result, error }: Pick<Step, 'result' | 'error'>): Snapshot
   return { thrown: [0], table: [{ kind: 'error', classes: [[type, 1]], members }] };
 }
 
+function droppedProperty(key: string): PropertyDescriptor {
+  const get = (): never => {
+    throw new TypeError(`cannot read ${key} in a replay, because only scalar properties of a step's error are stored`);
+  };
+  function set(this: object, value: unknown): void {
+    Object.defineProperty(this, key, { value, enumerable: true, writable: true });
+  }
+  return { get, set, configurable: true };
+}
+
 export function restoreError(step: Pick<Step, 'result' | 'error'>): unknown {
   const { thrown, table } = snapshotOf(step);
   const objects = table.map(({ kind }): object => containers[kind]());
@@ -154,7 +167,7 @@ export function restoreError(step: Pick<Step, 'result' | 'error'>): unknown {
     if (!Array.isArray(value)) return value;
     return value.length === 1 ? objects[value[0]] : parsers[value[0]](value[1]);
   };
-  for (const [index, { kind, classes = [], members, body }] of table.entries()) {
+  for (const [index, { kind, classes = [], members, body, dropped = [] }] of table.entries()) {
     const target = objects[index]!;
     for (const [storedKey, storedValue, enumerable] of members) {
       const [key, value] = [decode(storedKey), decode(storedValue)];
@@ -162,6 +175,7 @@ export function restoreError(step: Pick<Step, 'result' | 'error'>): unknown {
       else if (kind === 'set') (target as Set<unknown>).add(value);
       else Object.defineProperty(target, key as PropertyKey, { value, enumerable, writable: true, configurable: true });
     }
+    for (const key of dropped) Object.defineProperty(target, key, droppedProperty(key));
     if (body !== undefined) restoreResponseBody(target, body);
     restoreClass(target, classes);
   }
