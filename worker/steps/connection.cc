@@ -122,7 +122,9 @@ absl::Status Connection::CheckCancelled() {
 
 absl::Status Connection::Halt(absl::Status status, Outcome outcome) {
   MutexLock lock(mu_);
-  if (!halt_outcome_) {
+  // An invalid step may have had an effect, which the run after any other halt would repeat.
+  const auto is_invalid = [](const Outcome& halt) { return halt.stop().reason == Stop::kInvalidStep; };
+  if (!halt_outcome_ || (is_invalid(outcome) && !is_invalid(*halt_outcome_))) {
     halt_status_ = std::move(status);
     halt_outcome_ = std::move(outcome);
   }

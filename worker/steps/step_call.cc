@@ -118,7 +118,7 @@ absl::Status StepCall::RefuseCaller() {
           : "it was called inside step " + outer + ", which a replay skips; call it before or after that step"));
 }
 
-absl::Status StepCall::Begin() {
+absl::Status StepCall::Begin(const std::function<absl::Status()>& prepare) {
   MutexLock lock(journal_.mu);
   if (open_.thread == nullptr) return RefuseCaller();
   journal_.step_called = true;
@@ -136,7 +136,10 @@ absl::Status StepCall::Begin() {
       return RefuseOutsideStop(journal_, open_);
     }
   }
-  if (IsPending(step_)) RETURN_IF_ERROR(AwaitGate());
+  if (IsPending(step_)) {
+    if (prepare) RETURN_IF_ERROR(Unlocked(journal_.mu, prepare));
+    RETURN_IF_ERROR(AwaitGate());
+  }
   const bool is_new = open_.reserved > 0;
   Unlocked(journal_.mu, [&] { is_new ? journal_.log.OnNewStep() : journal_.log.OnStoredStep(step_); });
   if (!open_.cancelled) journal_.failures.OnStep(*open_.thread);

@@ -28,8 +28,8 @@ class StepCall {
   StepCall& operator=(const StepCall&) = delete;
 
   // Claims the name for this run, and waits at the replay gate. The step is then as it was stored, or pending if it has
-  // to be applied.
-  absl::Status Begin();
+  // to be applied. `prepare` runs for a pending step before the gate; the step does not start if it fails.
+  absl::Status Begin(const std::function<absl::Status()>& prepare = nullptr);
   absl::Status Apply(v1::ApplyStepRequest& request);
   // Precedes a body, or a map's further items. A stored map counts as called only from then on.
   void EnterBody();

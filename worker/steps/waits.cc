@@ -49,6 +49,14 @@ StepShape ShapeOfSelect(const std::vector<SelectCase>& cases) {
   return shape;
 }
 
+// As for a signal, the handler can catch its errors.
+DecodeErrorHandler TimerDecodeErrorHandler(const std::string& step, const std::string& timer) {
+  return [step, timer](const absl::Status& error) {
+    const std::string message = "case " + timer + " is a timer and has no value; check case_name before As";
+    return StoppedStatus(Stop::kMismatch, step, absl::Status(error.code(), message));
+  };
+}
+
 // Takes the child out of `source`.
 absl::Status FillCase(SelectCase& source, Connection& connection, v1::ApplyStepRequest::Select::Case* out) {
   RETURN_IF_ERROR(RequireUtf8("case", source.name));
@@ -113,8 +121,11 @@ absl::StatusOr<SelectResult> TaskContext::Select(const std::string& name, std::v
   ASSIGN_OR_RETURN(StepValue value, steps::TakeValueOrStop(call));
   SelectResult result{call.step().winner(), std::move(value), call.step().sender(), StopOnDecodeError(name)};
   for (const SelectCase& each : cases) {
-    if (each.name == result.case_name && std::holds_alternative<SelectCase::OnSignal>(each.event)) {
+    if (each.name != result.case_name) continue;
+    if (std::holds_alternative<SelectCase::OnSignal>(each.event)) {
       result.on_decode_error = steps::SignalDecodeErrorHandler(name);
+    } else if (std::holds_alternative<SelectCase::After>(each.event)) {
+      result.on_decode_error = steps::TimerDecodeErrorHandler(name, each.name);
     }
   }
   return result;

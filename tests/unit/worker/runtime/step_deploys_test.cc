@@ -82,6 +82,17 @@ TEST_F(StepDeploysTest, UndecodableSignalStopsOnlyIfItIsNotCaught) {
   EXPECT_EQ(RollBack(), "completed");
 }
 
+TEST_F(StepDeploysTest, MissingValueOfASelectTimerStopsOnlyIfItIsNotCaught) {
+  deployed_ = true;
+  Start([&](TaskContext& context) {
+    ASSIGN_OR_RETURN(const SelectResult review, context.Select("review", {{"late", SelectCase::After{}}}));
+    const absl::Status status = review.As<int>().status();
+    return deployed_ ? status : absl::OkStatus();
+  });
+  EXPECT_THAT(Stopped(), HasSubstr("case late is a timer"));
+  EXPECT_EQ(RollBack(), "completed");
+}
+
 TEST_F(StepDeploysTest, UnencodableResultIsAnInvalidStep) {
   Start([&](TaskContext& context) {
     RETURN_IF_ERROR(context.Defer("refund", {.type = "child"}));

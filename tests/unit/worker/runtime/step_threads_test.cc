@@ -1,6 +1,7 @@
 // Concurrent steps without gRPC, for ThreadSanitizer.
 
 #include <future>
+#include <latch>
 #include <map>
 #include <stop_token>
 
@@ -48,6 +49,7 @@ class StepStore : public Executor::Observer, public Transport {
   size_t message_bytes_max() const override { return 4 << 20; }
 
   Transport* step_transport() override { return this; }
+  std::stop_token drain_token() const override { return drain_.get_token(); }
   void OnProgress(TaskId, uint64_t, double, std::string) override {}
   void OnLog(TaskId, uint64_t, std::string) override {}
   absl::Status OnCheckpoint(TaskId, uint64_t, std::string, const FollowUpPrefix&) override { return absl::OkStatus(); }
@@ -58,6 +60,7 @@ class StepStore : public Executor::Observer, public Transport {
     return std::vector<bool>(next.size(), true);
   }
 
+  void Drain() { drain_.request_stop(); }
   void SetStepsLeft(uint32_t count) {
     MutexLock lock(mu_);
     stored_.mutable_history()->set_steps_left(count);
@@ -104,6 +107,7 @@ class StepStore : public Executor::Observer, public Transport {
     return *stored_.add_steps() = step;
   }
 
+  std::stop_source drain_;
   Mutex mu_;
   CondVar changed_;
   v1::ReadStepsResponse stored_ ABSL_GUARDED_BY(mu_);
@@ -241,6 +245,57 @@ TEST_F(StepThreadsTest, NewBranchDoesNotStartWhileAStoredStepIsUncalled) {
   });
   EXPECT_EQ(outcome.stop().reason, Stop::kMismatch);
   EXPECT_EQ(outcome.stop().step, "ship");
+}
+
+TEST_F(StepThreadsTest, CaughtErrorOfAMapSourceIsReplayed) {
+  int bodies = 0;
+  const auto handler = [&](TaskContext& context) {
+    int rows = 0;
+    const TaskSource source = [&]() -> absl::StatusOr<std::optional<NewTask>> {
+      if (++rows > 1'000) return absl::InvalidArgumentError("bad row");
+      return std::optional(NewTask{.type = "child"});
+    };
+    EXPECT_EQ(context.Map("rows", source).status(), absl::InvalidArgumentError("bad row"));
+    const auto throw_error = [](int) -> NewTask { throw std::range_error("bad column"); };
+    EXPECT_THROW(context.Map("columns", std::vector{1}, throw_error).IgnoreError(), std::range_error);
+    RETURN_IF_ERROR(context.Step("report", [&] { ++bodies; }));
+    return context.WaitForSignal("go").status();
+  };
+  for (int run = 0; run < 2; ++run) EXPECT_THAT(RunOnce(handler).awaited_steps(), ElementsAre("go"));
+  EXPECT_EQ(bodies, 1);
+}
+
+TEST_F(StepThreadsTest, NewMapStartsNoChildWhileAStoredStepIsUncalled) {
+  RunOnce([](TaskContext& context) { return context.Step("ship", [] {}); });
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    const TaskSource endless = [] { return std::optional(NewTask{.type = "child"}); };
+    return context.Map("all", endless).status();
+  });
+  EXPECT_EQ(outcome.stop().reason, Stop::kMismatch);
+  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("ship"));
+}
+
+// A release would repeat the body.
+TEST_F(StepThreadsTest, ResultThatCannotBeStoredStopsADrainingRun) {
+  const Outcome outcome = RunOnce([&](TaskContext& context) {
+    std::latch started(1);
+    std::latch released(1);
+    const auto charge = [&] {
+      started.count_down();
+      released.wait();
+      return StepValue{"", "\xff"};
+    };
+    const auto drain = [&] {
+      started.wait();
+      store_->Drain();
+      absl::Status status = context.Step("next", [] { ADD_FAILURE(); });
+      released.count_down();
+      return status;
+    };
+    return context.Parallel({[&] { return context.Step("charge", charge).status(); }, drain});
+  });
+  EXPECT_EQ(outcome.stop().reason, Stop::kInvalidStep);
+  EXPECT_EQ(outcome.stop().step, "charge");
 }
 
 TEST_F(StepThreadsTest, StoredRaceMarkerIsSkipped) {
