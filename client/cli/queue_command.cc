@@ -190,6 +190,7 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
     facts.Add("release", Paint(Printable(release.release()) + ": " + ReleaseWork(release),
                                release.workers() == 0 ? Style::kYellow : Style::kPlain, context.Color()));
   }
+  facts.Add("release", OmittedReleasesText(queue));
   AddQueueKindFacts(queue, &facts);
   const std::string applies_to = queue.has_sqs() ? "native workers only: " : "";
   facts.Add("durability", settings.durability() == v1::DURABILITY_RELAXED

@@ -53,10 +53,10 @@ absl::Status ConfirmJob(CommandContext& context, bool yes, const v1::BulkJobSpec
   const std::string& queue = spec.filter().queue();
   if (spec.action() == v1::BULK_ACTION_SET_RELEASE) {
     const std::string& release = spec.target_release();
-    const std::string change = release.empty() ? fmt::format("unpin {}", tasks)
-                                               : fmt::format("move {} to release {}", tasks, Printable(release));
-    return context.Confirm(yes, fmt::format("This will {} in queue {}: {}.", change, queue, Describe(spec.filter())),
-                           queue);
+    const std::string selected = fmt::format("{} in queue {} ({})", tasks, queue, Describe(spec.filter()));
+    const std::string change =
+        release.empty() ? "unpin " + selected : fmt::format("move {} to release {}", selected, Printable(release));
+    return context.Confirm(yes, "This will " + change + ".", queue);
   }
   const std::string action = Word(v1::BulkAction_Name(spec.action()), "BULK_ACTION_");
   return context.Confirm(

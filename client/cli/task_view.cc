@@ -46,7 +46,7 @@ class Story : private Facts {
     const v1::TaskSpec& spec = task_.spec();
     Add("task", Paint(task_.task_id(), Style::kBold, color_));
     Add("state", State());
-    AddStopFacts(context_, task_, this);
+    AddStopFacts(context_, task_, explained, this);
     text += explained;
     if (explained.empty()) Add("waiting", Paint(Printable(task_.waiting_reason()), Style::kYellow, color_));
     Add("queue", Printable(spec.queue()));
@@ -248,13 +248,18 @@ std::string ErrorLine(const v1::TaskError& error) {
   return Printable(StripAnsi(error.type().empty() ? error.message() : error.type() + ": " + error.message()));
 }
 
-void AddStopFacts(const CommandContext& context, const v1::Task& task, Facts* facts) {
+void AddStopFacts(const CommandContext& context, const v1::Task& task, const std::string& explained, Facts* facts) {
   if (!task.has_stop()) return;
   const v1::WorkflowStop& stop = task.stop();
   std::string where = RelativeAndExact(FromProto(stop.time()), context.Now());
   if (!stop.step().empty()) where += ", at step " + Printable(stop.step());
   facts->Add("stopped", where);
-  facts->Add("cause", Paint(Printable(StripAnsi(stop.message())), Style::kYellow, context.Color()));
+  const std::string cause = Printable(StripAnsi(stop.message()));
+  if (explained.find(cause) == std::string::npos) facts->Add("cause", Paint(cause, Style::kYellow, context.Color()));
+  if (task.release().empty()) return;
+  facts->Add("to move",
+             fmt::format("penstock workflow move {} --to RELEASE, if the code of another release can continue it",
+                         task.task_id()));
 }
 
 std::string RetryAdvice(const std::string& id, const v1::ExplainTaskResponse& explain) {

@@ -1,5 +1,6 @@
 #include "client/cli/workflow/releases.h"
 
+#include <algorithm>
 #include <cstdint>
 
 #include "client/cli/command.h"
@@ -19,14 +20,25 @@ struct MoveArguments {
   bool dry_run = false;
 };
 
+// False if the caller may not read the queue: that must not fail a change that has succeeded.
+bool LacksWorker(CommandContext& context, const std::string& queue, const std::string& release) {
+  if (release.empty()) return false;
+  const absl::StatusOr<v1::GetQueueResponse> response = Call(context, &AdminStub::GetQueue, queue);
+  if (!response.ok()) return false;
+  const auto& releases = response->queue().stats().releases();
+  return std::any_of(releases.begin(), releases.end(),
+                     [&](const v1::ReleaseStats& each) { return each.release() == release && each.workers() == 0; });
+}
+
 absl::Status MoveWorkflow(CommandContext& context, const std::string& id, const std::string& release) {
   v1::UpdateTaskRequest request;
   request.set_task_id(id);
   request.set_release(release);
   ASSIGN_OR_RETURN(const v1::UpdateTaskResponse response, Call(context, &TaskStub::UpdateTask, request));
   return PrintMessage(context, response, id, [&] {
-    return release.empty() ? fmt::format("workflow {} unpinned\n", id)
-                           : fmt::format("workflow {} moved to release {}\n", id, release);
+    return release.empty()
+               ? fmt::format("workflow {} unpinned\n", id)
+               : fmt::format("workflow {} moved to release {}{}\n", id, release, UnservedReleaseText(context, id));
   });
 }
 
@@ -48,7 +60,12 @@ absl::StatusOr<int> MoveWorkflows(CommandContext& context, const MoveArguments& 
   spec.mutable_filter()->set_release(arguments.from);
   spec.mutable_filter()->set_type(tasks.type);
   spec.mutable_filter()->set_group(tasks.group.value_or(""));
-  return ConfirmAndRunBulkJob(context, spec, {.yes = arguments.yes});
+  ASSIGN_OR_RETURN(const int code, ConfirmAndRunBulkJob(context, spec, {.yes = arguments.yes}));
+  if (LacksWorker(context, tasks.queue, arguments.to)) {
+    context.Note(
+        fmt::format("release {} has no worker in queue {}; its workflows wait for one", arguments.to, tasks.queue));
+  }
+  return code;
 }
 
 Row ReleaseRow(const v1::Queue& queue, const v1::ReleaseStats& release) {
@@ -88,12 +105,30 @@ std::vector<std::string> ReleaseNotices(const v1::Queue& queue) {
   return notices;
 }
 
+std::string UnservedReleaseText(CommandContext& context, const std::string& workflow) {
+  const absl::StatusOr<v1::GetTaskResponse> response = Call(context, &TaskStub::GetTask, workflow);
+  if (!response.ok()) return "";  // as in LacksWorker
+  const v1::Task& task = response->task();
+  if (!LacksWorker(context, task.spec().queue(), task.release())) return "";
+  return fmt::format("; release {} has no worker in queue {}", Printable(task.release()), task.spec().queue());
+}
+
+std::string OmittedReleasesText(const v1::Queue& queue) {
+  constexpr int kReleasesListed = 100;  // as in QueueStats.releases
+  if (queue.stats().releases_size() < kReleasesListed) return "";
+  return fmt::format("only {} releases are listed; check another with penstock workflow list -q {} --release RELEASE",
+                     kReleasesListed, queue.name());
+}
+
 absl::Status PrintReleaseSummary(CommandContext& context, const v1::TaskFilter& filter) {
   const TableOptions options = context.MakeTableOptions();
   if (context.globals.format != Format::kTable || !options.headers) return absl::OkStatus();
   Table table;
   bool any = false;
+  std::string notes;
   const auto add = [&](const v1::Queue& queue) {
+    const std::string omitted = filter.release().empty() ? OmittedReleasesText(queue) : "";
+    if (!omitted.empty()) notes += omitted + "\n";
     for (const v1::ReleaseStats& release : queue.stats().releases()) {
       if (!filter.release().empty() && release.release() != filter.release()) continue;
       table.Add(ReleaseRow(queue, release));
@@ -108,7 +143,7 @@ absl::Status PrintReleaseSummary(CommandContext& context, const v1::TaskFilter& 
     ASSIGN_OR_RETURN(const v1::GetQueueResponse response, Call(context, &AdminStub::GetQueue, filter.queue()));
     add(response.queue());
   }
-  if (any) context.console.out << "\n" << table.Render(options);
+  if (any) context.console.out << "\n" << table.Render(options) << notes;
   return absl::OkStatus();
 }
 

@@ -19,6 +19,10 @@ class CommandGroup;
 std::string ReleaseWork(const v1::ReleaseStats& release);
 // A sentence with a remedy for the queue's stopped workflows, and one for each release without a worker.
 std::vector<std::string> ReleaseNotices(const v1::Queue& queue);
+// "; release v1 has no worker in queue q", or an empty string. It ends the result line of a move or a retry.
+std::string UnservedReleaseText(CommandContext& context, const std::string& workflow);
+// Empty unless the broker may have cut the queue's list of releases.
+std::string OmittedReleasesText(const v1::Queue& queue);
 // Prints the releases that have work in the filter's queues. Only a table with headers has this summary.
 absl::Status PrintReleaseSummary(CommandContext& context, const v1::TaskFilter& filter);
 

@@ -103,8 +103,9 @@ std::string RenderSnapshot(const CommandContext& context, const Snapshot& snapsh
   facts.Add("state", state);
   if (task.has_progress()) facts.Add("progress", ProgressText(task.progress()));
   facts.Add("release", Printable(task.release()));
-  AddStopFacts(context, task, &facts);
-  if (!dead) facts.text += ExplainLines(context, snapshot.explanation, kWidth);
+  const std::string explained = dead ? "" : ExplainLines(context, snapshot.explanation, kWidth);
+  AddStopFacts(context, task, explained, &facts);
+  facts.text += explained;
   if (dead && !task.attempts().empty()) facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
   if (dead) facts.Add("to retry", RetryAdvice(task.task_id(), snapshot.explanation));
   facts.Add("created", RelativeAndExact(FromProto(task.create_time()), now));

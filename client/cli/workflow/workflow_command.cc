@@ -269,7 +269,8 @@ absl::StatusOr<int> Retry(CommandContext& context, const RetryArguments& argumen
           fmt::format("cannot list the final failures that workflow {} keeps: {}", id, ToStd(noted.message()))));
     }
     if (arguments.wait) return absl::OkStatus();
-    return PrintMessage(context, response, id, [&] { return fmt::format("workflow {} resumed\n", id); });
+    return PrintMessage(context, response, id,
+                        [&] { return fmt::format("workflow {} resumed{}\n", id, UnservedReleaseText(context, id)); });
   };
   ASSIGN_OR_RETURN(const int code, context.ForEach(ids, retry));
   if (code != kExitOk || !arguments.wait) return code;

@@ -42,7 +42,7 @@ class Cli(ReleaseCase, CliCase):
 
     def test_move(self) -> None:
         first, _, _ = self.waiting("v1", uniqueKey={"key": "k"}), self.waiting("v1"), self.waiting("v1")
-        self.assertEqual(self.out(f"workflow move {first} --to v2"), f"workflow {first} moved to release v2\n")
+        self.assertIn(f"workflow {first} moved to release v2", self.out(f"workflow move {first} --to v2"))
         mistakes = first, "--to v3", "-q q --to v3", "--from v1 --to v3", f"{first} -q q --from v1 --to v3 --yes"
         for words in *mistakes, f"{first} --to v3 --dry-run", "-q q --from v1 --to v3":
             self.out(f"workflow move {words}", 2)
@@ -52,6 +52,33 @@ class Cli(ReleaseCase, CliCase):
         self.assertIn("2 moved", self.out("workflow move -q q --from v1 --to v3 --yes"))
         self.cli_json("workflow", "move", "-q", "q", "--unique-key", "k", "--unpin")
         self.assertEqual(self.pinned(), {"v3": 2})
+
+    def test_a_move_names_a_release_without_a_worker(self) -> None:
+        task = self.waiting("v1")
+        self.session("h", release="v2")
+        self.assertEqual(self.out(f"workflow move {task} --to v2"), f"workflow {task} moved to release v2\n")
+        self.assertIn("; release v22 has no worker in queue q\n", self.out(f"workflow move {task} --to v22"))
+        notes = self.cli("workflow", "move", "-q", "q", "--from", "v22", "--to", "v3", "--yes")[1]
+        self.assertIn("in queue q (pinned to release v22) to release v3.", notes)
+        self.assertIn("release v3 has no worker in queue q", notes)
+
+    def test_a_retry_names_a_release_without_a_worker(self) -> None:
+        dead = self.begin("v1").reject()
+        self.ends(dead, "dead")
+        self.assertIn("resumed; release v1 has no worker in queue q\n", self.out(f"workflow retry {dead}"))
+
+    def test_a_pinned_stop_names_its_cause_once_and_the_move(self) -> None:
+        task = self.stopped("v1")
+        for command in "task get", "workflow get":
+            facts = self.out(f"{command} {task}").split("\n\n")[0]
+            self.assertEqual(facts.count("step first is repeated"), 1, facts)
+            self.assertIn(f"penstock workflow move {task} --to RELEASE", facts)
+
+    def test_views_say_that_they_omit_releases(self) -> None:
+        for number in range(101):
+            self.waiting(f"v{number}")
+        for command in "workflow list", "queue get q":
+            self.assertIn("only 100 releases are listed", self.out(command))
 
     def test_a_dead_workflow_gets_advice_that_the_broker_accepts(self) -> None:
         plain = self.begin("").reject()
