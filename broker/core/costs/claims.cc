@@ -94,6 +94,7 @@ void Meters::ClaimOrWait(const TaskPlace& place, const TaskCost& cost, const Met
     return;
   }
   for (const auto& [rule, key] : UnitMetersOf(place)) {
+    if (rule->SkipsRun(context_.state, place)) continue;
     if (const LaneId claimant = At(key).claimant; claimant.empty() || claimant == place.lane) {
       AddToClaim(place.lane, ClassOfLane(context_.state, place.lane), key,
                  std::max<uint64_t>(AmountOf(*rule, cost), 1));
@@ -162,6 +163,7 @@ void Meters::FinishClaim(LaneId lane) {
   if (!refusals_.contains(heir.place.lane)) return;  // there is none, or it has been served or dropped
   // The heir's first task sets the real amounts.
   for (const auto& [rule, key] : UnitMetersOf(heir.place)) {
+    if (key != heir.meter && rule->SkipsRun(context_.state, heir.place)) continue;
     if (At(key).claimant.empty()) AddToClaim(heir.place.lane, heir.lane_class, key, 1).inherited = true;
     if (key == heir.meter) break;
   }

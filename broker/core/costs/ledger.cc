@@ -47,9 +47,10 @@ void Ledger::BeginRun(Lease* lease, const TaskPlace& place, const TaskCost& cost
   RunCosts run{ExtractNamedCosts(cost.named), woken, {}, context_.now.wall};
   if (!woken) spent_.Erase(lease->task);
   for (const auto& [rule, key] : counting) {
-    const uint64_t amount = rule->SkipsRun(place) ? 0 : meters_.AmountOf(*rule, cost);
+    const bool skips = rule->SkipsRun(context_.state, place);
+    const uint64_t amount = skips ? 0 : meters_.AmountOf(*rule, cost);
     const bool is_declared = FindNamedCost(run.declared, rule->unit).has_value();
-    if (is_declared && !woken && !rule->SkipsRun(place)) meters_.AddToAverage(*rule, amount);
+    if (is_declared && !woken && !skips) meters_.AddToAverage(*rule, amount);
     if (rule->bucket.interval > 0) {
       run.charges[rule->id].reserved = amount;
       refund_limits_.AddRun(key, lease->token, DeficitOf(key));
@@ -108,10 +109,11 @@ void Ledger::EndRun(const Lease& lease, const TaskOutcome& outcome) {
   const RunCosts* run = context_.state.FindRunCosts(lease.task);
   if (run == nullptr || lease.stuck) return;
   SettleSteps(lease, /*run_ended=*/true);
-  const bool by_steps = HasStepCosts(lease.type) || step_charges_.contains(lease.token);
+  TaskPlace place = Meters::PlaceOf(context_.state, lease);
+  place.step_costs = HasStepCosts(lease.type) || step_charges_.contains(lease.token);
   const bool suspends = outcome.steps != nullptr || outcome.stop == flows::StopReason::kMismatch;
   v1::TaskSpec totals;
-  for (const auto& [rule, key] : meters_.UnitMetersOf(Meters::PlaceOf(context_.state, lease))) {
+  for (const auto& [rule, key] : meters_.UnitMetersOf(place)) {
     const auto found = run->charges.find(rule->id);
     if (found == run->charges.end()) continue;
     const Charge& charge = found->second;
@@ -123,6 +125,7 @@ void Ledger::EndRun(const Lease& lease, const TaskOutcome& outcome) {
     if (!charge.reported && !idle) continue;
     const uint64_t used = charge.reported.value_or(0);
     if (suspends && (charge.reported || spent)) (*totals.mutable_named_costs())[rule->unit] = spent.value_or(0) + used;
+    const bool by_steps = rule->SkipsRun(context_.state, place);
     if (!suspends && !by_steps && (charge.reported || spent) && !FindNamedCost(run->declared, rule->unit)) {
       meters_.AddToAverage(*rule, spent.value_or(0) + used);
     }

@@ -14,6 +14,24 @@ namespace {
 // The time that the dispatcher gets to start a waiting task, before the steps that have yielded to it reserve.
 constexpr Span kYieldMargin = kSecond / 10;
 
+void MarkCountedSteps(CoreState& state, const ThrottleRule& rule, TypeId type) {
+  if (rule.HasCountedSteps(state, type)) return;
+  MeterTimes times = state.TimesOf(rule.StepsKey(type));
+  times.average.Add(0);  // a meter with an average is never pruned
+  state.SetTimes(rule.StepsKey(type), std::move(times));
+}
+
+// Whether the task has its own cost in a unit that the step lacks, and that other steps of its type have used.
+bool WouldEscapeLimit(CoreState& state, Meters& meters, const Lease& lease, const Amounts& amounts) {
+  const TaskPlace place = Meters::PlaceOf(state, lease);
+  const std::string& declared = state.FindRunCosts(lease.task)->declared;
+  for (const auto& [rule, key] : meters.UnitMetersOf(place)) {
+    if (amounts.contains(rule->unit) || !rule->HasCountedSteps(state, place.type)) continue;
+    if (FindNamedCost(declared, rule->unit).value_or(0) > 0) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 std::vector<Ledger::StepMeter> Ledger::MetersOfStep(const Lease& lease, const Amounts& amounts) {
@@ -56,10 +74,14 @@ std::optional<StepTurn> Ledger::ReserveStep(Lease* lease, const Amounts& amounts
   if (counting.empty()) return std::nullopt;
   // This makes the lease metered, so that EndLease follows.
   if (context_.state.FindRunCosts(lease->task) == nullptr) context_.state.SetRunCosts(lease, CostsOf(*lease));
-  if (step_charges_.try_emplace(lease->token).second) lifecycle_.NoteStepCosts(lease);
+  step_charges_.try_emplace(lease->token);
+  if (!HasStepCosts(lease->type) && !WouldEscapeLimit(context_.state, meters_, *lease, amounts)) {
+    lifecycle_.NoteStepCosts(lease);
+  }
   const Time now = context_.now.wall;
   Time tasks_turn = 0;
   for (const StepMeter& meter : counting) {
+    MarkCountedSteps(context_.state, *meter.rule, context_.state.BaseType(lease->type));
     RefundAssumedCost(lease, meter);
     tasks_turn = std::max(tasks_turn, meters_.TurnOfWaitingTasks(*meter.rule, meter.key));
   }

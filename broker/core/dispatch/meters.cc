@@ -176,7 +176,8 @@ MeterVerdict Meters::JudgeByKey(const MeterKey& key) {
 MeterVerdict Meters::Check(const TaskPlace& place, const TaskCost* cost) {
   MeterVerdict closed;
   ForEach(place, [&](const ThrottleRule& rule, const MeterKey& key) {
-    closed = rule.SkipsRun(place) ? JudgeWithoutRate(rule, key) : JudgeLane(rule, key, cost, place.lane);
+    const bool skips = rule.SkipsRun(context_.state, place);
+    closed = skips ? JudgeWithoutRate(rule, key) : JudgeLane(rule, key, cost, place.lane);
     return closed.open();
   });
   return closed;
@@ -185,7 +186,7 @@ MeterVerdict Meters::Check(const TaskPlace& place, const TaskCost* cost) {
 std::vector<MeterVerdict> Meters::CheckAll(const TaskPlace& place, const TaskCost& cost) {
   std::vector<MeterVerdict> closed;
   ForEach(place, [&](const ThrottleRule& rule, const MeterKey& key) {
-    if (rule.SkipsRun(place)) {
+    if (rule.SkipsRun(context_.state, place)) {
       if (const MeterVerdict circuit = JudgeWithoutRate(rule, key); !circuit.open()) closed.push_back(circuit);
       return true;
     }
@@ -370,7 +371,8 @@ bool Meters::Take(const TaskPlace& place, const TaskCost& task, const Lease* lea
   bool counted = false;
   const Time now = context_.now.wall;
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
-    const uint64_t cost = rule.SkipsRun(place) ? 0 : lease == nullptr ? rule.AmountOf(task) : AmountOf(rule, task);
+    const bool skips = rule.SkipsRun(context_.state, place);
+    const uint64_t cost = skips ? 0 : lease == nullptr ? rule.AmountOf(task) : AmountOf(rule, task);
     Load& load = loads_[rule.id];
     ++load.taken;
     load.cost += cost;

@@ -28,6 +28,9 @@ std::pair<int, int64_t> ClaimOrder(const ThrottleRule* rule) {
 
 }  // namespace
 
+// The scope includes the unit, so that a new unit starts without such meters.
+MeterKey ThrottleRule::StepsKey(TypeId type) const { return {id, NameHash(assumed_unit) + type.value()}; }
+
 const ThrottleRule* ThrottleRules::Find(ThrottleId id) const {
   auto found = rules_.find(id);
   return found == rules_.end() ? nullptr : &found->second->rule;

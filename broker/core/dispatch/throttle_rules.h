@@ -62,8 +62,15 @@ struct ThrottleRule {
   }
   // Whether it counts the costs of steps.
   bool is_unit_rate() const { return !unit.empty() && bucket.interval > 0; }
+  // The meter that records that it has counted a step of this base type. It limits nothing.
+  MeterKey StepsKey(TypeId type) const;
+  bool HasCountedSteps(const CoreState& state, TypeId type) const {
+    return is_unit_rate() && state.TimesOf(StepsKey(type)).average.count > 0;
+  }
   // Whether it counts only the steps of the task, and not its runs.
-  bool SkipsRun(const TaskPlace& place) const { return place.step_costs && is_unit_rate(); }
+  bool SkipsRun(const CoreState& state, const TaskPlace& place) const {
+    return place.step_costs && HasCountedSteps(state, place.type);
+  }
   // Whether it rejects large tasks. A plain cost above a burst leaves a debt, and one above max_running runs alone.
   bool has_capacity() const { return !unit.empty() || window.period > 0; }
   // The highest amount that fits, if it has a capacity.

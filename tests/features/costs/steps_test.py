@@ -108,6 +108,64 @@ class Bucket(StepCase):
         self.assertIsNone(begin(run, "s", BURST))
 
 
+class OtherLimits(StepCase):
+    """The throttle llm counts requests, and a second one counts tokens."""
+
+    def setUp(self) -> None:
+        self.with_clock()
+        self.create(unit="requests")
+        self.create(name="other")
+
+    def wake(self, run: Run, wait: str = "wait") -> str:
+        run.apply(wait, origin={}, signal={"name": "go"})
+        self.signal(run.suspend(wait), "go")
+        return run.id
+
+    def after_step(self, **fields: Any) -> Run:
+        run = self.handler(**fields)
+        self.assertIsNone(begin(run, "s", 500))
+        store(run, "s")
+        return run
+
+    def test_a_wake_takes_its_cost_in_another_unit_and_waits_for_it(self) -> None:
+        self.wake(self.after_step(namedCosts={"requests": 4000}))
+        run = self.take("h")
+        self.assertEqual(self.used(), 8000)
+        store(run, "second")
+        task = self.wake(run, "again")
+        self.assertIn("the task needs 4000", self.reason(task))
+        self.b.advance(2001 * SECONDS_PER_TOKEN)
+        self.assertEqual(self.take("h").id, task)
+
+    def test_a_wake_waits_for_a_debt_in_a_unit_that_it_only_reports(self) -> None:
+        run = self.after_step()
+        report(run, requests=2 * BURST)
+        self.assertIn("debt of 10000", self.reason(self.wake(run)))
+
+    def test_the_steps_of_other_tasks_do_not_exempt_its_own_cost(self) -> None:
+        run = self.handler()
+        run.apply("s", origin={}, start={"namedCosts": {"requests": 1000}})
+        run.complete()
+        task = self.wake(self.after_step(namedCosts={"requests": 6000}))
+        self.assertIn("the task needs 6000", self.reason(task))
+
+    def test_a_new_unit_ends_the_exemption(self) -> None:
+        run = self.after_step(namedCosts={"images": 6000})
+        self.call("DeleteThrottle", name="llm")
+        self.call("UpdateThrottle", name="other", unit="images")
+        self.wake(run)
+        self.take("h")
+        (meter,) = self.call("GetThrottle", name="other")["throttle"]["meters"]
+        self.assertEqual(int(meter["available"]), BURST - 6000)
+
+    def test_a_concurrency_limit_counts_only_the_task(self) -> None:
+        self.call("CreateThrottle", throttle={"name": "slots", "unit": "tokens", "maxRunning": 100})
+        self.wake(self.after_step(namedCosts={"tokens": 60}))
+        self.take("h")
+        (meter,) = self.call("GetThrottle", name="slots")["throttle"]["meters"]
+        self.assertEqual(int(meter["running"]), 60)
+
+
 class Window(StepCase):
     def test_each_period_admits_its_limit(self) -> None:
         self.with_clock()
