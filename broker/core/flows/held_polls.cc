@@ -60,6 +60,14 @@ bool ExceedsTypeLimit(CoreState& state, const Session& session) {
   });
 }
 
+// Whether an operator has moved the running task to another release, which takes over when this run ends.
+bool WasMoved(Env& env, const Lease& lease) {
+  const auto task = env.lifecycle.Load(lease.task);
+  if (!task.ok() || !task->record) return false;  // the end of the run reports an error
+  const std::string& release = task->record->release();
+  return !release.empty() && release != env.release_of_worker(lease);
+}
+
 // Appending these bytes to a serialized response of either step call sets its StepHistory.can_hold.
 std::string SerializeCanHold() {
   static_assert(int{v1::ReadStepsResponse::kHistoryFieldNumber} == int{v1::ApplyStepResponse::kHistoryFieldNumber});
@@ -104,6 +112,7 @@ bool HeldPolls::Hold(const ApplyStepCommand& command, const v1::ApplyStepRespons
   wake = std::min(wake, deadline);
   const auto may_end_soon = [&](const StepRecord* step) { return MayEndSoon(*flow, *step, deadline); };
   if (wake <= env_.now() || std::none_of(steps.begin(), steps.end(), may_end_soon)) return false;
+  if (WasMoved(env_, lease)) return false;
   polls_.emplace(command.task, HeldPoll{command, lease.session, deadline, wake, response.SerializeAsString()});
   by_session_[lease.session].insert(command.task);
   wakes_.insert({wake, command.task});

@@ -1,5 +1,6 @@
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "tests/simulation/workflows/handler_fixture.h"
 
@@ -95,6 +96,67 @@ TEST_F(HeldPollTest, HoldGrowsWithTheJournal) {
   ExpectNoOutcome();
 }
 
+TEST_F(HeldPollTest, JumpPastTheHoldEndsItWithTheOutcomesThatAreDue) {
+  HoldForChild();
+  Pass(kMinute);
+  ExpectNoOutcome();
+  Send("name: 'nap' sleep { nanos: 500000000 }");
+  ASSERT_TRUE(Hold("waits: 'nap'"));
+  Pass(kMinute);
+  ASSERT_FALSE(IsHeld());
+  EXPECT_EQ(HeldResponse().ended().at(0).name(), "nap");
+}
+
+TEST_F(HeldPollTest, SettingTheSystemClockDoesNotChangeTheHold) {
+  for (const Span jump : {-kHour, 2 * kHour}) {
+    HoldForChild();
+    driver_.MoveWallClock(jump);
+    Pass(1'009 * kMilli);
+    EXPECT_TRUE(IsHeld());
+    Pass(kMilli);
+    ExpectNoOutcome();
+  }
+}
+
+TEST_F(HeldPollTest, SkipOfTheTestClockEndsTheHold) {
+  HoldForChild();
+  CoreNow now = driver_.now();
+  now.follows_skip = true;
+  for (const Reply& reply : driver_.core().Step({}, now).effects.replies) replies_[reply.ticket] = reply;
+  ExpectNoOutcome();
+}
+
+TEST_F(HeldPollTest, EachSessionHas500Holds) {
+  driver_.set_check_every(0);
+  OpenSessionCommand open;
+  open.stream = driver_.NewTicket();
+  open.session_id = "large";
+  open.queues = {"a"};
+  open.types = {{"large", 0}};
+  open.concurrency = 600;
+  open.durable_steps = true;
+  Do(open);
+  SessionInput input;
+  input.stream = open.stream;
+  input.credit = 600;
+  Do(input);
+  const TaskId of_other_session = task_;
+  const auto nap = [this] { return Send("name: 'nap' sleep { nanos: 500000000 }").history().can_hold(); };
+  for (int held = 0; held < 500; ++held) {
+    task_ = Enqueue("type: 'large'");
+    ASSERT_TRUE(nap());
+    ASSERT_TRUE(Hold("waits: 'nap'"));
+  }
+  const TaskId last = std::exchange(task_, Enqueue("type: 'large'"));
+  EXPECT_FALSE(nap());
+  EXPECT_FALSE(Hold("waits: 'nap'"));
+  Do(CancelTaskCommand{ticket_, last, ""});
+  EXPECT_TRUE(Hold("waits: 'nap'"));
+  task_ = of_other_session;
+  EXPECT_TRUE(nap());
+  EXPECT_TRUE(Hold("waits: 'nap'"));
+}
+
 TEST_F(HeldPollTest, HoldDoesNotUseUpTheRunTimeout) {
   task_ = Enqueue("type: 'handler' run_timeout { seconds: 1 }");
   Send("name: 'child' call { type: 'leaf' }");
@@ -115,6 +177,12 @@ TEST_F(HeldPollTest, LastFreeSlotEndsTheHold) {
   EXPECT_TRUE(IsHeld());
   Enqueue("type: 'leaf'");
   ExpectNoOutcome();
+}
+
+TEST_F(HeldPollTest, MovedTaskIsNotHeld) {
+  Send("name: 'nap' sleep { nanos: 500000000 }");
+  ASSERT_EQ(Do(SetReleaseCommand{ticket_, task_, "v2"}).status, absl::OkStatus());
+  EXPECT_FALSE(Hold("waits: 'nap'"));
 }
 
 TEST_F(HeldPollTest, DrainEndsTheHold) {
