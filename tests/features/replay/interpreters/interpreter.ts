@@ -235,7 +235,6 @@ class Branch {
 void new Worker({ queues: ['replay'], concurrency: 256 })
   .handle(child, (effect) => perform(effect).catch((error: Error) => Promise.reject(new RejectError(error.message))))
   .handle('program', async (_, { id, step }) => {
-    // Reading `step` starts the tracking of promises, so it must precede the first branch.
     const { program } = await ask({ ask: 'program', task: id });
     return new Branch({ id, step }, '').fork(program, '');
   })
