@@ -44,6 +44,20 @@ absl::StatusOr<EnqueueResult> EnqueueStoredTask(Env& env, const v1::TaskSpec& sp
   return env.enqueuer.AddAcknowledged(task, signal.sender());
 }
 
+// An enqueue can take the key between the end of its holder and the forwarding. The forwarded signals then precede its
+// own, which therefore needs its task. Returns whether that has happened.
+absl::StatusOr<bool> AttachTaskToOwnSignal(Env& env, TaskId id) {
+  ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.LoadUnfinished(id));
+  ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
+  if (flow->journal.signals().empty() || task.block == nullptr) return false;
+  records::JournalRecord::Signal* own = flow->journal.mutable_signals(0);
+  if (own->has_task() || own->send_time() != task.block->create_time()) return false;
+  env.journals.SetValue(flow, task.spec(), "", own->mutable_task());
+  own->clear_id();  // an entry with a key of its own is immutable
+  env.journals.Changed(flow);
+  return true;
+}
+
 // Returns false if the signals have to wait.
 absl::StatusOr<bool> StartAndPass(Env& env, UnreadSignals signals) {
   v1::TaskSpec spec;
@@ -54,7 +68,11 @@ absl::StatusOr<bool> StartAndPass(Env& env, UnreadSignals signals) {
   RETURN_IF_ERROR(result.status());
   env.enqueuer.CloseBlock();
   if (!env.lifecycle.Unfinished(result->task)) return false;  // a unique window outlasts its task
-  if (!result->duplicate) signals.front().clear_task();
+  bool started = true;                                        // whether the task counts as started by the first signal
+  if (result->duplicate) {
+    ASSIGN_OR_RETURN(started, AttachTaskToOwnSignal(env, result->task));
+  }
+  if (started) signals.front().clear_task();
   RETURN_IF_ERROR(PassSignals(env, result->task, signals));
   return true;
 }

@@ -47,6 +47,11 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
     return effects;
   }
 
+  void ApplyTogether(std::vector<Command> commands) {
+    Receive(driver_.Step(std::move(commands)));
+    Advance(kMilli);
+  }
+
   Reply Do(Command command) {
     Reply reply = Apply(std::move(command)).replies.at(0);
     EXPECT_EQ(reply.status, absl::OkStatus());
