@@ -192,9 +192,11 @@ penstock_library(penstock_core
     lookup/key_index.cc
     lookup/key_queries.cc
     references/queue_references.cc
+    releases/children.cc
     releases/counts.cc
     releases/pins.cc
     releases/repin.cc
+    releases/types.cc
     routes/permissions.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span

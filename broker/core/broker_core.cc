@@ -38,6 +38,7 @@
 #include "broker/core/pull/leases.h"
 #include "broker/core/pull/polls.h"
 #include "broker/core/quota/enforce.h"
+#include "broker/core/releases/children.h"
 #include "broker/core/releases/counts.h"
 #include "broker/core/releases/pins.h"
 #include "broker/core/result_cache/enqueue.h"
@@ -126,6 +127,11 @@ struct BrokerCore::Parts {
     workflows.env().release_of_worker = [this](const Lease& lease) {
       const Session* session = sessions.Find(lease.session);
       return session == nullptr ? std::string_view() : std::string_view(session->release);
+    };
+    workflows.env().release_handles = [this](const Lease& lease, std::string_view queue, std::string_view type,
+                                             std::string_view labels) {
+      const Session* session = sessions.Find(lease.session);
+      return session != nullptr && releases::Handles(*session, queue, type, labels);
     };
     explainer.set_check_retry([this](const Lifecycle::StoredTask& task) -> absl::Status {
       RETURN_IF_ERROR(flows::CheckRetry(workflows.env(), task.id));

@@ -294,7 +294,9 @@ void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& 
                            const Dispatcher::WorkersFor& workers, std::vector<WaitReason>* reasons) {
   const std::string_view type = context_.state.TypeName(task.type);
   const bool no_worker = workers.fitting.connected == 0 && workers.without_labels == 0;
-  if (const std::string source = no_worker ? dead_letter::SourceOf(task) : ""; !source.empty()) {
+  // A dead letter that has since been pinned cannot return to its source.
+  const bool may_return = no_worker && task.record && task.record->release().empty();
+  if (const std::string source = may_return ? dead_letter::SourceOf(task) : ""; !source.empty()) {
     reasons->push_back(
         Reason(Code::kDeadLettered,
                fmt::format("it was dead-lettered from {} to {} after {}{}; return it with penstock dead redrive {}",
@@ -315,7 +317,8 @@ void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& 
   } else if (no_worker && workers.retiring > 0) {
     reasons->push_back(Reason(
         Code::kNoWorker,
-        fmt::format("every worker that handles type {} in queue {} is retiring, and takes only its pinned workflows",
+        fmt::format("every worker that handles type {} in queue {} is retiring, and takes only its pinned workflows; "
+                    "start one that is not retiring, or keep this handler in the new release",
                     type, queue.name)));
   } else if (no_worker && queue.metadata->version != 0) {
     reasons->push_back(
@@ -331,11 +334,13 @@ void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& 
                fmt::format("no worker that handles type {} in queue {} supports durable steps; upgrade their library",
                            type, queue.name)));
   } else if (workers.fitting.connected == 0) {
+    const bool pinned = task.record && !task.record->release().empty();
     reasons->push_back(
         Reason(Code::kNoWorkerWithLabels,
-               fmt::format("no worker that handles type {} in queue {} has the labels {} ({} connected; missing: {})",
-                           type, queue.name, LabelsShown(context_.state.TypeLabels(task.type)),
-                           Counted(workers.without_labels, "worker"), fmt::join(workers.missing, ", "))));
+               fmt::format("no worker {}that handles type {} in queue {} has the labels {} ({} connected; missing: {})",
+                           pinned ? fmt::format("of release {} ", task.record->release()) : "", type, queue.name,
+                           LabelsShown(context_.state.TypeLabels(task.type)), Counted(workers.without_labels, "worker"),
+                           fmt::join(workers.missing, ", "))));
   } else if (workers.fitting.draining == workers.fitting.connected) {
     reasons->push_back(
         Reason(Code::kWorkersDraining,
@@ -435,6 +440,10 @@ void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t t
                stored.ok() && stored->blocked() && hold->due > context_.now.wall) {
       reason.until = kNever;
       reason.text += ", which is a blocked workflow";
+    } else if (stored.ok() && stored->record && !stored->record->release().empty() &&
+               dispatcher_.FindWorkers(*lane->queue, stored->type).fitting.connected == 0) {
+      reason.until = kNever;
+      reason.text += ", which is waiting for a worker of release " + stored->record->release();
     } else if (hold->due > context_.now.wall) {
       // Its own reasons are not this task's; but it does not run before then.
       reason.until = hold->due;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 
+#include "broker/core/releases/types.h"
 #include "broker/core/tasks/waiting_bytes.h"
 #include "broker/model/labels.h"
 #include "broker/model/release.h"
@@ -31,6 +32,20 @@ constexpr int kUnparkedPerRun = 256;
 // 0: it has a free slot; 1: it would prefetch.
 int TierOf(const Session& session, uint32_t running) { return running < session.concurrency ? 0 : 1; }
 
+// Precedes ReadyIndex::Add, because a type must not change while a subscription fits it.
+template <class Subscriptions>
+void ReuseTypesFor(CoreContext& context, const Subscription& added, const Subscriptions& all) {
+  releases::Names names(added.types.begin(), added.types.end());
+  releases::Names subscribed;
+  for (const auto& [key, other] : all) {
+    subscribed.insert(other->release);
+    if (other.get() == &added || other->release != added.release) continue;
+    for (const std::string& name : other->types) names.erase(name);
+    if (names.empty()) return;
+  }
+  releases::ReuseTypes(context, added.release, names, subscribed);
+}
+
 }  // namespace
 
 // --- subscriptions ---
@@ -58,6 +73,7 @@ void Dispatcher::SessionConnected(Session* session) {
     subscription->queues = {queues.begin(), queues.end()};
     subscription->types = {types.begin(), types.end()};
     for (std::string_view label : SplitLabels(labels)) subscription->labels.emplace(label);
+    if (!session->release.empty()) ReuseTypesFor(context_, *subscription, subscriptions_);
   }
   session->subscription = subscription.get();
   subscription->sessions[session->number] = session;
@@ -663,12 +679,13 @@ void Dispatcher::Describe(QueueState* of, QueueView* view) {
     const WorkersFor workers = FindWorkers(queue, type);
     if (workers.fitting.connected > 0) continue;
     std::string text(context_.state.TypeName(type));
+    const std::string_view release = releases::ReleaseOf(context_.state.TypeLabels(type));
     if (!workers.missing.empty() && workers.missing.front() == flows::kStepsLabel) {
       text += " (no worker supports durable steps)";
     } else if (!workers.missing.empty()) {
-      text += fmt::format(" (no worker has {})", fmt::join(workers.missing, ", "));
-    } else if (const std::string_view release = releases::ReleaseOf(context_.state.TypeLabels(type));
-               !release.empty()) {
+      text += fmt::format(" (no worker {}has {})", release.empty() ? "" : fmt::format("of release {} ", release),
+                          fmt::join(workers.missing, ", "));
+    } else if (!release.empty()) {
       text += fmt::format(" (no worker has release {})", release);
     } else if (workers.retiring > 0) {
       text += " (its workers are retiring)";

@@ -94,6 +94,10 @@ TaskId EnqueueChild(Env& env, const Flow& flow, const NewTask& task, const Place
   const TaskId child = env.enqueuer.AddChild(task, place);
   quota::Charge(env.context, *place.queue, /*derived=*/true);
   const TaskId parent = TaskId::Parse(flow.definition->spec.parent().task_id()).value_or(TaskId());
+  const Lease* lease = env.context.state.FindLease(flow.id);
+  if (lease != nullptr && env.release_handles(*lease, task.queue, task.type, task.labels)) {
+    env.inheriting_children.push_back(child);
+  }
   erasure::Relate(env.context, flow.id, QueueId(flow.journal.queue_id()), parent, child);
   return child;
 }

@@ -42,6 +42,11 @@ struct Env {
   std::function<void(const Lease&, const ErrorText*)> count_outcome = {};
   // Hello.release of the worker that runs a task.
   std::function<std::string_view(const Lease&)> release_of_worker = {};
+  // Whether that worker has a release, and takes tasks of this queue and type with these labels (a LabelText).
+  std::function<bool(const Lease&, std::string_view queue, std::string_view type, std::string_view labels)>
+      release_handles = {};
+  // The new children that releases::PinChildren has yet to pin.
+  std::vector<TaskId> inheriting_children = {};
   // Starts a cooldown, and adds it to `started_cooldowns` if it is to be audited with the reply.
   std::function<void(const Lease&, CoolScope, Time until)> cool = {};
   std::vector<StartedCooldown> started_cooldowns = {};

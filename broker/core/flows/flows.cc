@@ -16,6 +16,7 @@
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/values.h"
 #include "broker/core/flows/views.h"
+#include "broker/core/releases/children.h"
 
 namespace penstock::broker::flows {
 namespace {
@@ -91,6 +92,7 @@ void Flows::Apply(const ApplyStepCommand& command) {
   // The size of a batch of commands bounds this work, so it must not delay other workflows.
   const int64_t spent = env_.spent;
   held_polls_.Respond(command, ApplyStep(env_, command));
+  Check(command.task, releases::PinChildren(env_, command.task));
   env_.spent = spent;
 }
 

@@ -24,6 +24,7 @@
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/core/usage/recount.h"
+#include "broker/model/release.h"
 #include "broker/storage/envelope.h"
 #include "broker/storage/task_block.h"
 #include "broker/storage/task_records.h"
@@ -620,7 +621,12 @@ class Audit : public AuditReader {
     std::map<QueueId, std::map<std::string, uint64_t>> pinned;
     for (const auto& [task, record] : records_) {
       if (record.release().empty() || IsFinal(static_cast<State>(record.state()))) continue;
-      ++pinned[QueueId(record.queue_id())][record.release()];
+      const QueueId queue(record.queue_id());
+      ++pinned[queue][record.release()];
+      const std::string_view release = releases::ReleaseOf(context_.state.TypeLabels(TypeId(record.type_id())));
+      if (release != record.release() && context_.state.FindQueue(queue) != nullptr) {
+        Problem("task {} has the type of another release", task.ToString());
+      }
     }
     for (const auto& [name, queue] : context_.state.queues()) {
       if (queue->pinned != pinned[queue->id]) Problem("queue {} miscounts the tasks of its releases", name);

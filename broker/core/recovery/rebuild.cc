@@ -16,6 +16,7 @@
 #include "broker/core/recovery/journal_repair.h"
 #include "broker/core/recovery/record_copier.h"
 #include "broker/core/releases/counts.h"
+#include "broker/core/releases/types.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
@@ -523,6 +524,12 @@ class Rebuilder {
     if (report_.state_known && WasPurged(task, last_lane)) return Fate::kOver;
 
     NeedNames(facts);
+    if (had_record && !facts.record->release().empty()) {
+      // The type has another release if a dead task has restored it, or if a move was lost.
+      const uint32_t bits = facts.type.value() - RegisteredType(facts.type).value();
+      facts.record->set_type_id(bits | releases::PinnedType(new_, facts.type, facts.record->release()).value());
+      facts.PlaceBy(its_block);
+    }
     if (const Lease* lease = known_.state.FindLease(task); lease != nullptr && HasUsedItsOnlyStart(*lease, facts)) {
       if (!had_record) facts.record = std::make_unique<records::TaskRecord>(MakeRecord(block, slot, State::kDead));
       return SaveInterrupted(*lease, facts);

@@ -1,6 +1,7 @@
 // The methods of Lifecycle that change the release of a task.
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -37,6 +38,10 @@ absl::StatusOr<Time> Lifecycle::Repin(StoredTask task, TypeId type, bool redrive
     }
     RETURN_IF_ERROR(Redrive(std::move(task)));
     return now;
+  }
+  if (!task.record) {
+    ASSIGN_OR_RETURN(records::TaskRecord first, NewRecordWithTimer(task));
+    task.record = std::make_unique<records::TaskRecord>(std::move(first));
   }
   RETURN_IF_ERROR(LeaveLane(task));
   records::TaskRecord record = *task.record;

@@ -90,6 +90,12 @@ void CoreState::AddType(TypeId id, std::string name, std::string labels) {
   next_.type = std::max(next_.type, id.value() + 1);
   if (!labels.empty()) labelled_types_ = true;
   if (!releases::ReleaseOf(labels).empty()) ++pinned_types_;
+  // A pinned type may pass to another release.
+  if (const auto old = type_names_.find(id); old != type_names_.end()) {
+    const TypeTexts& texts = old->second;
+    if (!releases::ReleaseOf(texts.labels).empty()) --pinned_types_;
+    types_.erase(texts.labels.empty() ? texts.name : LabelledName(texts.name, texts.labels));
+  }
   types_[labels.empty() ? name : LabelledName(name, labels)] = id;
   auto [base, added] = base_types_.try_emplace(name, id);
   if (!added) base->second = std::min(base->second, id);

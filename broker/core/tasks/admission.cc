@@ -10,7 +10,6 @@
 #include "broker/core/quota/enforce.h"
 #include "broker/core/usage/limits.h"
 #include "broker/model/labels.h"
-#include "broker/model/release.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -82,12 +81,6 @@ absl::StatusOr<TypeId> Admission::TypeFor(std::string_view name, std::string_vie
   if (!type.empty()) return type;
   // A source must be able to report the message whose type exceeds the limit.
   if (name == "penstock.source.rejected" && labels.empty()) return CreateType(name, labels, queue);
-  if (!releases::ReleaseOf(labels).empty()) {
-    // The other half of the IDs is left to the types that limits.types counts.
-    constexpr uint32_t kPinnedIdsEnd = 1U << (kPrecedenceShift - 1);
-    if (context_.state.next().type < kPinnedIdsEnd) return CreateType(name, labels, queue);
-    return absl::ResourceExhaustedError("the broker has seen too many releases; start the worker without a release");
-  }
   const auto usage = [this](tenancy::SharedLimit::Count count) {
     for (const auto& [first_queue, types] : context_.state.types_by_queue()) count(first_queue, types);
   };
@@ -107,7 +100,7 @@ TypeId Admission::CreateType(std::string_view name, std::string_view labels, std
   records::TypeRecord record;
   record.set_name(std::string(name));
   if (context_.options.isolates_queues()) record.set_queue(std::string(queue));
-  if (releases::ReleaseOf(labels).empty()) ++context_.state.types_by_queue()[record.queue()];
+  ++context_.state.types_by_queue()[record.queue()];
   SetLabels(labels, record.mutable_labels());
   context_.Put(Family::kMeta, context_.keys.Type(type), record);
   return type;

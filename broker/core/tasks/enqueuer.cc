@@ -281,8 +281,12 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
     return absl::FailedPreconditionError("the task is finished");
   }
   if (stored.block == nullptr) return absl::DataLossError("the task's block is missing");
-  if (stored.record && (stored.record->has_steps() || !stored.record->release().empty())) {
+  if (stored.record && stored.record->has_steps()) {
     return absl::FailedPreconditionError("the workflow has started and can no longer be changed");
+  }
+  if (stored.record && !stored.record->release().empty()) {
+    return absl::FailedPreconditionError("the task is pinned to release " + stored.record->release() +
+                                         "; unpin it with penstock workflow move before changing it");
   }
   const uint32_t revision = stored.record ? stored.record->revision() : 0;
   if (revision != command.revision) {

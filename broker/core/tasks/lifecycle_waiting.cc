@@ -4,6 +4,7 @@
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/releases/counts.h"
+#include "broker/core/releases/types.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/slots.h"
@@ -206,6 +207,8 @@ absl::Status Lifecycle::Redrive(StoredTask task) {
   context_.commit.Delete(Family::kIndex, context_.keys.Done(queue->id, State::kDead, record.end_time(), task.id));
   context_.commit.Delete(Family::kIndex, context_.keys.Retention(record.forget_time(), task.id));
   context_.state.Count(queue, Counter::kDead, -1);
+  // Its type may have passed to another release while it was dead.
+  if (!record.release().empty()) SetStartedType(releases::PinnedType(context_, task.type, record.release()), &record);
   releases::Count(context_, record, releases::Change::kAdd);
   quarantine::ClearSuspicion(&record);
   record.clear_predecessor_id();

@@ -38,11 +38,9 @@ class Pinning(ReleaseCase):
         self.take("h", release="v1").end({"released": {}})
         self.assertEqual(self.take("h", release="v2").complete(), plain)
 
-    def test_children_follow_ups_and_reruns_are_not_pinned(self) -> None:
+    def test_follow_ups_and_reruns_are_not_pinned(self) -> None:
         self.on_disk()
         run = self.begin("v1", keepInput=True)
-        run.apply("part", call=child("h"))
-        self.take("h", release="v2").complete()
         run.end({"completed": {"enqueue": [child("h", payload=encode("next"))]}})
         follow_up = self.take("h", release="v2")
         self.assertEqual(follow_up.input, "next")
@@ -56,10 +54,20 @@ class Pinning(ReleaseCase):
         self.session("h", release="v=1")
         reason = self.call("ExplainTask", taskId=task)["reasons"][0]
         self.assertIn("has the labels gpu=yes (1 worker connected; missing: gpu=yes)", reason["text"])
+        self.assertIn("no worker of release v=1 that", reason["text"])
+        self.assertEqual(self.stats()["unhandledTypes"], ["h (no worker of release v=1 has gpu=yes)"])
         self.assertEqual(self.call("GetDemand", queues=["q"], labels={"gpu": "yes"}), {"startable": "1"})
         self.assertEqual(self.call("GetDemand", queues=["q"]), {})
         self.crash()
         self.assertEqual(self.take("h", release="v=1", labels={"gpu": "yes"}).complete(), task)
+
+    def test_a_task_behind_a_pinned_one_names_the_missing_release(self) -> None:
+        self.on_disk()
+        self.due("v1", key="fifo")
+        self.session("h", release="v2")
+        explained = self.call("ExplainTask", taskId=self.start({"type": "h"}, key="fifo"))
+        self.assertIn("waiting for a worker of release v1", explained["reasons"][0]["text"])
+        self.assertNotIn("startsIn", explained)
 
     def test_a_retiring_worker_takes_only_its_pinned_tasks(self) -> None:
         self.on_disk()
