@@ -1,9 +1,12 @@
 #!/usr/bin/python3
 """Workflows that a worker's code cannot continue."""
 
+import shutil
+import subprocess
 from datetime import datetime
 
 from harness.messages import Json, child, graph, lease_of, step
+from harness.paths import BIN
 from harness.task_case import Run
 from harness.tiers import main
 from harness.waiting import until
@@ -111,6 +114,22 @@ class Stopped(StoppedCase):
         self.assertEqual(self.count("stopped"), 1)
         self.call("PurgeQueue", name="q")
         until(lambda: self.count("stopped") == 0)
+
+    def test_a_repair_recounts_them(self) -> None:
+        replayed, cancelled, idle = (self.waiting().end(INVALID) for _ in range(3))
+        self.waiting().suspend("go")
+        self.call("CancelTask", taskId=cancelled)
+        self.call("RetryWorkflow", taskId=replayed)
+        self.b.stop()
+        data, saved = self.b.folder / "data", self.b.folder / "saved"
+        repair = [BIN / "penstock-broker", "--data-dir", data, "--repair", "--to", saved]
+        subprocess.run(repair, check=True, capture_output=True)
+        shutil.rmtree(data)
+        saved.rename(data)
+        self.b.start()
+        self.assertEqual((self.count("stopped"), set(self.listed())), (2, {replayed, idle}))
+        self.assertEqual(self.take("h").complete(), replayed)
+        self.assertEqual((self.count("stopped"), self.reasons(idle)), (1, ["CODE_STOPPED"]))
 
     def test_a_plain_task_is_rejected_and_reaches_the_dead_hook(self) -> None:
         task = self.start({"type": "h"})

@@ -19,6 +19,8 @@ from mutate_replica import commands
 PROGRAM = "mixed_simulation_test"
 HOOKS = {
     "workflows and callbacks": r"workflows_->\w+|DeferEnd|ReportFailure|ReportDeletion",
+    "stopped workflows": r"ClearStop|CountStop",
+    "releases": r"releases::Count",
     "quarantine": r"quarantine::\w+",
     "result cache": r"result_cache::Entries\(context_, \*this\)\.\w+",
     "events": r"emitter_\.\w+|EmitEvent",
