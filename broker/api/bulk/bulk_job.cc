@@ -196,7 +196,9 @@ absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord
 
 bool IsToChange(const v1::BulkJobSpec& spec, const v1::Task& task) {
   if (spec.action() == v1::BULK_ACTION_SET_RELEASE) {
-    return task.is_workflow() && !task.spec().has_workflow() && task.release() != spec.target_release();
+    // A pin outlasts the task's steps if a retry has removed them all.
+    const bool started = (task.is_workflow() && !task.spec().has_workflow()) || !task.release().empty();
+    return started && task.release() != spec.target_release();
   }
   // A running task that was asked to stop is not asked again.
   return spec.action() != v1::BULK_ACTION_CANCEL || !task.cancel_requested();

@@ -31,7 +31,7 @@ const Overview::Sources& Overview::sources() {
 // the first task of a lane stands for all of them.
 Overview::OwnTasks Overview::FindOwnTasks(const QueueState& queue) {
   OwnTasks own;
-  if (queue.counters.enqueued_total == 0) return own;
+  if (queue.counters.enqueued_total == 0 && queue.pinned.empty()) return own;
   int lanes_left = 4'096;
   int loads_left = 16;
   for (const LaneId id : queue.lanes) {
@@ -43,7 +43,7 @@ Overview::OwnTasks Overview::FindOwnTasks(const QueueState& queue) {
     const auto task = first ? lifecycle_.Load(*first) : absl::NotFoundError("");
     if (!task.ok()) {
       own.all_types_known = own.all_types_known && lane->fresh_count == 0;
-    } else if (lane->fresh_count > 0 || SourceOf(*task).empty()) {
+    } else if (lane->fresh_count > 0 || SourceOf(*task).empty() || !task->record->release().empty()) {
       own.types.emplace_back(state_.TypeName(task->type));
       if (lane->fresh_count == 0) own.count += lane->timed_due();
     }

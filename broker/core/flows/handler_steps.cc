@@ -224,13 +224,19 @@ absl::StatusOr<bool> ApplyStart(Env& env, Flow* flow, StepRecord* step, Lease* l
   return true;
 }
 
-void MarkHandled(Env& env, Flow* flow, const StepRequest& request) {
+absl::Status MarkHandled(Env& env, Flow* flow, Lease* lease, const StepRequest& request) {
   for (const std::string& name : request.handled()) {
     StepRecord* step = flow->FindStep(name);
     if (step == nullptr || step->state() != v1::STEP_STATE_FAILED || step->handled()) continue;
+    // Every replay must call the step from now on, so the task stays on this release.
+    if (!env.context.state.IsStartedHandler(lease->type)) {
+      ASSIGN_OR_RETURN(const TypeId type, releases::TypeAtStep(env, *lease));
+      env.lifecycle.NoteStep(lease, type);
+    }
     step->set_handled(true);
     env.journals.Changed(flow);
   }
+  return absl::OkStatus();
 }
 
 absl::Status PollHistory(Env& env, Flow* flow, const StepRequest::Poll& poll) {
@@ -289,7 +295,7 @@ absl::StatusOr<v1::ApplyStepResponse> ApplyStep(Env& env, const ApplyStepCommand
   ASSIGN_OR_RETURN(Lease * lease, env.CheckLease(command.task, command.token));
   ASSIGN_OR_RETURN(Flow * flow, LoadRunningFlow(env, *lease, ordered));
   ASSIGN_OR_RETURN(const std::vector<std::string> patches, NewPatches(*flow, request));
-  MarkHandled(env, flow, request);
+  RETURN_IF_ERROR(MarkHandled(env, flow, lease, request));
   v1::ApplyStepResponse response;
   bool advanced = true;
   if (request.has_poll()) {
