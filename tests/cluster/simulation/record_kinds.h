@@ -54,6 +54,7 @@ inline constexpr auto kRecordKinds = std::to_array<RecordKind>({
     {"relation", Family::kIndex, 'L', Writer::kMixed},
     {"erasure", Family::kIndex, 'Z', Writer::kMixed},
     {"queue sweep", Family::kMeta, 'e', Writer::kMixed},
+    {"release count", Family::kMeta, 'y', Writer::kMixed},
     {"cursor", Family::kIndex, 'K', Writer::kMixed},
     {"timer", Family::kIndex, 'T'},
     {"expiry", Family::kIndex, 'E'},

@@ -8,11 +8,21 @@
 #include <utility>
 #include <vector>
 
+#include "tests/simulation/mixed/pins.h"
 #include "tests/simulation/sim_world.h"
 
 namespace penstock::broker::mixed {
 
 using Counts = std::map<std::string, uint64_t>;
+
+inline bool UsesReleases(uint64_t seed) { return seed % 3 != 0; }
+
+// What a worker's handlers share, from its start to its exit.
+struct WorkerProcess {
+  std::string release;
+  bool retiring = false;
+  bool draining = false;
+};
 
 // What the broker has acknowledged, and the commands that may have undone it.
 struct Ledger {
@@ -20,6 +30,8 @@ struct Ledger {
   std::map<TaskId, std::string> results;           // of completions
   std::map<TaskId, std::string> callback_results;  // the task may still be cancelled or time out
   std::map<std::pair<TaskId, std::string>, std::string> step_results;
+  std::map<std::pair<TaskId, std::string>, int> once_starts;  // of step bodies, except those that were taken back
+  Pins pins;
   uint64_t source_position = 0;
   struct Output {
     std::string text;                          // of the items without a step
@@ -60,13 +72,15 @@ class Context {
   void Expect(bool holds, const char* rule, TaskId task, std::string_view problem);
   // Records a task that the broker has named in a response.
   void Saw(TaskId task);
+  Time now() { return world.clock().truth(); }
 
   SimWorld& world;
   SimRandom random;
   Ledger ledger;
   Counts counts;
   std::vector<TaskId> recent_tasks;
-  std::string failing_group;  // its downstream service has an outage
+  std::string failing_group;                                            // its downstream service has an outage
+  std::string release = UsesReleases(world.config().seed) ? "v1" : "";  // the latest deploy
 };
 
 }  // namespace penstock::broker::mixed

@@ -7,8 +7,11 @@
 
 namespace penstock::broker::mixed {
 
-Handler::Handler(Context& context, const Delivery& delivery)
-    : context_(context), output_(context, delivery), result_(fmt::format("\"run {}\"", delivery.token.value())) {
+Handler::Handler(Context& context, const Delivery& delivery, std::shared_ptr<const WorkerProcess> process)
+    : context_(context),
+      process_(std::move(process)),
+      output_(context, delivery),
+      result_(fmt::format("\"run {}\"", delivery.token.value())) {
   context.Expect(spec_.ParseFromString(std::string(delivery.spec)), "delivery", delivery.task, "its spec is corrupt");
   if (spec_.queue() != kEvents) context.Saw(delivery.task);
   outcome_.task = delivery.task;
@@ -55,8 +58,13 @@ void Handler::RunStep(size_t index) {
   if (context_.Misbehaves(15)) return End(OutcomeKind::kFailed);
   if (index > 0 && context_.Misbehaves(30)) {
     context_.Count("workflow stopped");
-    outcome_.stop = flows::StopReason::kMismatch;
+    outcome_.stop = context_.random.OneIn(3) ? flows::StopReason::kInvalidStep : flows::StopReason::kMismatch;
     return End(OutcomeKind::kRejected);
+  }
+  if (process_->draining && program_[index].request.has_run()) {
+    context_.Count("task released between steps");
+    outcome_.interrupted = false;
+    return End(OutcomeKind::kReleased);
   }
   const auto request = std::make_shared<v1::ApplyStepRequest>(program_[index].request);
   if (index == 1) request->add_patches("patch");
@@ -69,7 +77,10 @@ void Handler::RunStep(size_t index) {
   output_.BeforeStep(index);
   output_.Flush(spec_.queue(), [this, self = shared_from_this(), request, index] {
     const bool starts = request->has_run() && request->has_origin() && outcome_.task.value() % 2 == 0;
-    starts ? StartBody(index, request) : Apply(index, request);
+    // Unlike a library, a replay applies stored calls again. Over a quota, each renews the cooldown of a step's retry.
+    const bool may_starve = context_.world.quiet() && context_.world.config().core.quota_inputs != nullptr &&
+                            request->run().has_retry_policy();
+    starts && !may_starve ? StartBody(index, request) : Apply(index, request);
   });
 }
 
@@ -87,16 +98,50 @@ void Handler::StartBody(size_t index, const std::shared_ptr<v1::ApplyStepRequest
     if (step.has_retry_delay() && step.attempts() == 0) context_.Count("step waits for its cost");
     if (step.state() != v1::STEP_STATE_PENDING || step.has_retry_delay()) return OnStep(index, reply);
     context_.Expect(response.has_run_timeout(), "step", outcome_.task, "a start did not restart the run timeout");
-    if (context_.Misbehaves(4)) return End(OutcomeKind::kFailed);
+    if (step.required()) context_.ledger.pins.StepRequired(outcome_.task, spec_.queue(), context_.now());
+    RunBody(index, run);
+  };
+  Send(request, on_start);
+}
+
+void Handler::RunBody(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& run) {
+  const bool once = !run->run().has_retry_policy();
+  if (once) {
+    context_.Count("step started once");
+    ++context_.ledger.once_starts[{outcome_.task, run->name()}];
+  }
+  // A slow body may outlast its run timeout, its lease, its worker or the broker.
+  const Span duration = context_.Misbehaves(4) ? context_.random.Between(1, 6) * kSecond : 10 * kMilli;
+  context_.After(duration, [this, self = shared_from_this(), index, run, once] {
+    if (once && context_.Misbehaves(8)) return TakeStartBack(*run);
+    if (context_.Misbehaves(4)) {
+      outcome_.interrupted = true;
+      return End(context_.random.OneIn(2) ? OutcomeKind::kFailed : OutcomeKind::kReleased);
+    }
     if (context_.random.OneIn(2)) ReportCost(kTokensPerSecond / 2);
     Apply(index, run);
-  };
-  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request}, on_start);
+  });
+}
+
+void Handler::TakeStartBack(const v1::ApplyStepRequest& run) {
+  const auto request = std::make_shared<v1::ApplyStepRequest>(run);
+  request->mutable_start();
+  --context_.ledger.once_starts[{outcome_.task, run.name()}];
+  Send(request, [this, self = shared_from_this()](const Reply& reply) {
+    if (reply.status.ok()) context_.Count("start taken back");
+    outcome_.delay = context_.random.About(kSecond / 2);
+    End(OutcomeKind::kSnoozed);
+  });
+}
+
+void Handler::Send(const std::shared_ptr<v1::ApplyStepRequest>& request,
+                   const std::function<void(const Reply&)>& done) {
+  context_.ledger.pins.StepSent(outcome_.task, process_->release, context_.now());
+  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request}, done);
 }
 
 void Handler::Apply(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& request) {
-  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
-                             [self = shared_from_this(), index](const Reply& reply) { self->OnStep(index, reply); });
+  Send(request, [self = shared_from_this(), index](const Reply& reply) { self->OnStep(index, reply); });
 }
 
 void Handler::OnStep(size_t index, const Reply& reply) {
@@ -108,6 +153,7 @@ void Handler::OnStep(size_t index, const Reply& reply) {
     return context_.Expect(false, "step", task, reply.status.ToString());
   }
   const v1::Step& step = response.step();
+  if (step.required()) context_.ledger.pins.StepRequired(task, spec_.queue(), context_.now());
   const bool waiting = step.state() < v1::STEP_STATE_COMPLETED;
   const bool takes_signal = step.kind() == v1::STEP_KIND_SIGNAL || step.kind() == v1::STEP_KIND_SELECT;
   if (response.has_history() && !waiting && step.sequence() == 0) return Poll(index, response);
@@ -131,10 +177,9 @@ void Handler::Poll(size_t index, const v1::ApplyStepResponse& last) {
   const auto request = std::make_shared<v1::ApplyStepRequest>();
   request->mutable_poll()->set_seen(last.history().last_sequence());
   request->mutable_poll()->add_waits(last.step().name());
-  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
-                             [self = shared_from_this(), index](const Reply& reply) {
-                               reply.status.ok() ? self->RunStep(index) : self->OnStep(index, reply);
-                             });
+  Send(request, [self = shared_from_this(), index](const Reply& reply) {
+    reply.status.ok() ? self->RunStep(index) : self->OnStep(index, reply);
+  });
 }
 
 void Handler::CheckReplay(const v1::Step& step) {

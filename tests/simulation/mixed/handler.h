@@ -18,7 +18,8 @@ class Handler : public std::enable_shared_from_this<Handler> {
   // The worker sends `input`, and calls `accepted` if the broker acknowledges it without a refusal.
   using Report = std::function<void(SessionInput input, std::function<void()> accepted)>;
 
-  Handler(Context& context, const Delivery& delivery);
+  Handler(Context& context, const Delivery& delivery,
+          std::shared_ptr<const WorkerProcess> process = std::make_shared<WorkerProcess>());
 
   const v1::TaskSpec& spec() const { return spec_; }
   void Start(Report report);
@@ -28,6 +29,10 @@ class Handler : public std::enable_shared_from_this<Handler> {
   void RunStep(size_t index);
   // Sends a start with a cost or `once`, and then stores the `run` step if its body may run.
   void StartBody(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& run);
+  void RunBody(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& run);
+  // Snoozes in the body of a step that may start only once.
+  void TakeStartBack(const v1::ApplyStepRequest& run);
+  void Send(const std::shared_ptr<v1::ApplyStepRequest>& request, const std::function<void(const Reply&)>& done);
   void Apply(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& request);
   void OnStep(size_t index, const Reply& reply);
   // Sends a poll, and then applies the step again.
@@ -41,6 +46,7 @@ class Handler : public std::enable_shared_from_this<Handler> {
   void SendOutcome(OutcomeKind kind);
 
   Context& context_;
+  const std::shared_ptr<const WorkerProcess> process_;
   RunOutput output_;
   v1::TaskSpec spec_;
   std::vector<HandlerStep> program_;

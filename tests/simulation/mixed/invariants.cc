@@ -123,7 +123,11 @@ void CheckEvents(Context& context, const Census& census) {
 // The store's audit checks the other direction: a step waits only for unfinished children, and counts each once.
 void CheckFamily(Context& context, const Census& census, TaskId id, const CensusTask& task) {
   const bool redriven_cleanup = task.record.redriven() && task.spec.parent().step().starts_with(kCleanupPrefix);
-  if (task.spec.has_parent() && !IsFinal(task.state) && !redriven_cleanup) {
+  // A retry of a stopped workflow from an earlier step cancels the children of the removed steps, without waiting.
+  const bool abandoned =
+      task.record.cancel_reason().ends_with("no longer needs this task") &&
+      context.ledger.restarted.contains(TaskId::Parse(task.spec.parent().task_id()).value_or(TaskId()));
+  if (task.spec.has_parent() && !IsFinal(task.state) && !redriven_cleanup && !abandoned) {
     const CensusTask* parent = census.Find(TaskId::Parse(task.spec.parent().task_id()).value());
     context.Expect(parent == nullptr || !IsFinal(parent->state), "workflow", id, "it has outlived its parent");
   }
@@ -178,7 +182,8 @@ void CheckDeadLetterRoute(Context& context, TaskId id, const CensusTask& task) {
   if (task.record.dead_reason() != v1::DEAD_REASON_ATTEMPTS_USED_UP || context.ledger.dead_letter_queue_limited) return;
   if (orders_suspended && task.queue == kOrders) return context.Count("route suspended");
   const bool has_steps = task.record.has_steps() && !HasCallback(task);
-  const bool in_workflow = task.spec.has_parent() || has_steps || task.journal.signals_size() > 0;
+  const bool in_workflow =
+      task.spec.has_parent() || has_steps || task.journal.signals_size() > 0 || !task.record.release().empty();
   context.Expect(in_workflow || (task.queue != kOrders && task.queue != kInbox), "routing", id,
                  "it is dead instead of in the dead-letter queue");
 }
@@ -240,6 +245,17 @@ void CheckCarriedSignals(Context& context, TaskId id, const CensusTask& task) {
   }
 }
 
+// Only an operator's retry may repeat such a step.
+void CheckSingleStarts(Context& context, const Census& census) {
+  for (const auto& [step, starts] : context.ledger.once_starts) {
+    const auto& [id, name] = step;
+    const CensusTask* task = census.Find(id);
+    if (starts <= 1 || task == nullptr) continue;
+    context.Expect(task->record.redriven() || context.ledger.restarted.contains(id), "once", id,
+                   "the body of step " + name + " has started twice");
+  }
+}
+
 void CheckCache(Context& context, const Census& census) {
   for (const records::CacheRecord& entry : census.cache) {
     const TaskId pending(entry.pending_task_id());
@@ -264,6 +280,7 @@ void CheckInvariants(Context& context, const Census& census) {
   CheckEvents(context, census);
   CheckCache(context, census);
   CheckNamedCosts(context, census);
+  CheckSingleStarts(context, census);
   for (const auto& [name, counters] : census.queues) {
     context.Expect(counters.running <= kMaxRunning, "throttle", TaskId(), "too many tasks are running");
   }

@@ -196,6 +196,11 @@ void Operator::Explain(TaskId task) {
       const bool of_child = state == State::kBlocked && !reason.tasks.empty();
       if (reason.until != 0 || of_child) continue;
       if (reason.code == Code::kSignal) Signal(task);
+      if (reason.code == Code::kStopped) Send("resume a stopped workflow", RetryTaskCommand{Ticket(), task});
+      if (reason.code == Code::kNoWorkerWithRelease) {
+        context_.Count("release without a worker");
+        deployer_.Move(task, context_.release);
+      }
       if (reason.code == Code::kQueuePaused)
         Send("resume", QueueCommand{Ticket(), QueueVerb::kResume, known->queue, {}});
       const CensusTask* holder = reason.code == Code::kKeyHeld ? census_.Find(reason.tasks.at(0)) : nullptr;

@@ -5,6 +5,7 @@
 
 #include "tests/simulation/mixed/census.h"
 #include "tests/simulation/mixed/context.h"
+#include "tests/simulation/mixed/deployer.h"
 
 namespace penstock::broker::mixed {
 
@@ -12,8 +13,8 @@ namespace penstock::broker::mixed {
 // `explain` names, so a task that waits for anything else never ends.
 class Operator {
  public:
-  Operator(Context& context, const Census& census)
-      : context_(context), census_(census), purges_(context.random.OneIn(3)) {}
+  Operator(Context& context, const Census& census, Deployer& deployer)
+      : context_(context), census_(census), deployer_(deployer), purges_(context.random.OneIn(3)) {}
 
   void Tick();
 
@@ -31,6 +32,7 @@ class Operator {
 
   Context& context_;
   const Census& census_;
+  Deployer& deployer_;
   const bool purges_;                                          // after a purge, a missing task proves nothing
   const bool erases_ = context_.world.config().seed % 2 == 0;  // events then no longer match the counters
 };

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "tests/simulation/mixed/handler.h"
+#include "tests/simulation/mixed/release_checks.h"
 
 namespace penstock::broker::mixed {
 
@@ -19,10 +20,11 @@ void PullWorker::Poll() {
   poll.wait = kSecond;
   poll.duration = context_.random.Between(sqs_ ? 0 : 1, 2) * kSecond;
   poll.request = context_.world.NextNumber();
-  context_.CallUntilAnswered(poll, [this](const Reply& reply) {
+  context_.CallUntilAnswered(poll, [this, sent = context_.now()](const Reply& reply) {
     context_.After(context_.random.About(100 * kMilli), [this] { Poll(); });
     if (!reply.status.ok()) return context_.world.OnProblem("poll", reply.status.ToString());
     for (const pull::LeasedTask& leased : std::get<pull::PollReply>(reply.value).tasks) {
+      CheckDelivery(context_, leased.delivery, WorkerProcess(), sent);
       if (context_.Misbehaves(15)) {
         context_.Call(pull::AbandonCommand{reply.ticket, {leased.delivery.task}});
       } else {

@@ -49,20 +49,39 @@ class MixedSimulationTest : public ::testing::Test {
     }
     if (Seeds(default_seeds) < default_seeds) return;
     for (const auto& [name, count] : counts) fmt::print("{:>10} {}\n", count, name);
-    required.insert(required.end(), {"workflow completed",     "step replayed",         "failure replayed",
-                                     "select decided",         "deferred task started", "large journal",
-                                     "callback completed",     "dead-lettered",         "cache hit",
-                                     "circuit open",           "cursor advanced",       "quota exceeded: all",
-                                     "quota exceeded: team",   "error: lease expired",  "error: visibility timeout",
-                                     "error: worker lost",     "operator: cancel",      "operator: retry",
-                                     "operator: update",       "operator: move",        "operator: delete",
-                                     "operator: erase by key", "related tasks erased",  "erasure pending",
-                                     "operator: signal",       "operator: compact",     "operator: purge",
+    required.insert(required.end(), {"workflow completed",
+                                     "step replayed",
+                                     "failure replayed",
+                                     "select decided",
+                                     "deferred task started",
+                                     "large journal",
+                                     "callback completed",
+                                     "dead-lettered",
+                                     "cache hit",
+                                     "circuit open",
+                                     "cursor advanced",
+                                     "quota exceeded: team",
+                                     "error: lease expired",
+                                     "error: visibility timeout",
+                                     "error: worker lost",
+                                     "operator: cancel",
+                                     "operator: retry",
+                                     "operator: update",
+                                     "operator: move",
+                                     "operator: delete",
+                                     "operator: erase by key",
+                                     "related tasks erased",
+                                     "erasure pending",
+                                     "operator: signal",
+                                     "operator: compact",
+                                     "operator: purge",
                                      "operator: release a key"});
     required.insert(required.end(),
                     {"output fenced", "output restarted", "tag inherited across groups", "erasure refused"});
     required.insert(required.end(), {"cost reported", "error: cost exceeds limit", "signal carried by a duplicate"});
     required.insert(required.end(), {"step interrupted", "step waits for its cost", "workflow stopped"});
+    required.insert(required.end(), {"step started once", "pinned task delivered", "workflow moved"});
+    required.insert(required.end(), {"task delivered to a retiring worker", "releases checked after a rebuild"});
     for (const std::string& event : required) EXPECT_GT(counts[event], 0u) << "never happened: " << event;
   }
 };
@@ -80,6 +99,8 @@ TEST_F(MixedSimulationTest, Standalone) {
                                        "operator: retry from a step",
                                        "operator: delete a queue",
                                        "stalled stream cancelled"};
+  required.insert(required.end(), {"start taken back", "task released between steps", "quota exceeded: all"});
+  required.insert(required.end(), {"release without a worker", "workflows moved in bulk"});
   for (int reason = 1; reason <= v1::DeadReason_MAX; ++reason) required.push_back(v1::DeadReason_Name(reason));
   RunSeeds(RunStandalone, 100, required);
 }

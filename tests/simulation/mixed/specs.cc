@@ -199,7 +199,8 @@ std::vector<HandlerStep> ProgramOf(const std::string& payload) {
       DrawOrderedStep(random, levels, &request);
       continue;
     }
-    switch (random.Below(levels == 0 ? 3 : 6)) {
+    // Most of these `run` steps start only once.
+    switch (ordered && random.OneIn(3) ? 0 : random.Below(levels == 0 ? 3 : 6)) {
       case 0:
         request.mutable_run();
         break;

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "tests/simulation/mixed/handler.h"
+#include "tests/simulation/mixed/release_checks.h"
 
 namespace penstock::broker::mixed {
 namespace {
@@ -28,7 +29,9 @@ void StreamWorker::Tick() {
     if (stream_.empty()) return;
   }
   SessionInput heartbeat;
-  heartbeat.goodbye = context_.Misbehaves(40);
+  heartbeat.goodbye = process_->draining ? running_.empty() || context_.random.OneIn(3) : context_.Misbehaves(80);
+  const bool outdated = process_->release != context_.release && !process_->retiring;
+  if (outdated ? context_.random.OneIn(2) : context_.Misbehaves(80)) process_->draining = true;
   Send(std::move(heartbeat));
 }
 
@@ -46,6 +49,8 @@ void StreamWorker::Connect() {
   open.concurrency = 3;
   open.lease = lease();
   open.durable_steps = true;
+  open.release = process_->release;
+  open.retiring = process_->retiring;
   for (const auto& [token, task] : running_) open.held_tasks.push_back({task, token, true});
   SessionInput credit;
   credit.credit = open.concurrency - running_.size();
@@ -79,10 +84,18 @@ void StreamWorker::Crash() {
   running_.clear();
   hung_.clear();
   stuck_.clear();
+  process_ = std::make_shared<WorkerProcess>(NextProcess());
+}
+
+WorkerProcess StreamWorker::NextProcess() {
+  const std::string& old = process_->release;
+  const bool retires = process_->retiring ? !context_.random.OneIn(3) : retires_ && old != context_.release;
+  return retires && !old.empty() ? WorkerProcess{old, /*retiring=*/true} : WorkerProcess{context_.release};
 }
 
 void StreamWorker::Send(SessionInput input) {
   input.stream = stream_;
+  input.draining = process_->draining;
   input.released_bytes = outbox_.released;
   input.stuck_changed = true;
   for (const auto& [token, task] : stuck_) input.stuck_tasks.push_back(task);
@@ -145,7 +158,8 @@ void StreamWorker::Receive(const SessionMessage& message) {
 void StreamWorker::Run(const Delivery& delivery) {
   const FencingToken token = delivery.token;
   running_[token] = delivery.task;
-  const auto handler = std::make_shared<Handler>(context_, delivery);
+  CheckDelivery(context_, delivery, *process_, context_.world.GivenOut(token));
+  const auto handler = std::make_shared<Handler>(context_, delivery, process_);
   if (handler->spec().queue() != kEvents && !context_.random.OneIn(4)) {
     SessionInput start;
     start.starts.push_back({delivery.task, token});

@@ -4,6 +4,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <utility>
@@ -13,10 +14,12 @@
 
 namespace penstock::broker::mixed {
 
-// A worker with a session. It takes every task, and crashes, hangs, stalls, disconnects and shuts down at random.
+// A worker with a session. It handles every type, and crashes, hangs, stalls, disconnects and drains at random.
 class StreamWorker final : public SimStreamClient {
  public:
-  StreamWorker(Context& context, std::string name) : context_(context), name_(std::move(name)) {}
+  // `retires`: after a deploy, it restarts as a retiring worker of its old release.
+  StreamWorker(Context& context, std::string name, bool retires = false)
+      : context_(context), name_(std::move(name)), retires_(retires) {}
 
   void Tick();
 
@@ -29,6 +32,7 @@ class StreamWorker final : public SimStreamClient {
   void Connect();
   void Disconnect();
   void Crash();
+  WorkerProcess NextProcess();
   void Receive(const SessionMessage& message);
   // These two act as the broker's end of the stream under a send budget.
   void Flush();
@@ -38,6 +42,8 @@ class StreamWorker final : public SimStreamClient {
 
   Context& context_;
   const std::string name_;
+  const bool retires_;
+  std::shared_ptr<WorkerProcess> process_ = std::make_shared<WorkerProcess>(WorkerProcess{context_.release});
   Ticket stream_;
   std::string session_;
   std::map<FencingToken, TaskId> running_;

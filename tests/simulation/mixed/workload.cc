@@ -7,6 +7,7 @@
 
 #include "fmt/format.h"
 #include "tests/simulation/mixed/invariants.h"
+#include "tests/simulation/mixed/release_checks.h"
 #include "tests/simulation/mixed/specs.h"
 #include "tests/support/recount.h"
 
@@ -59,6 +60,7 @@ SimConfig DrawWorld(uint64_t seed) {
     faults |= uint64_t{1} << static_cast<int>(feature);
   }
   config.features &= faults;
+  if (UsesReleases(seed)) config.features |= uint64_t{1} << static_cast<int>(Feature::kBulkJobs);
   config.producers = config.workers = 0;
   config.queues = 1;
   config.events = UINT64_MAX;
@@ -99,6 +101,10 @@ void Workload::SetUp(size_t index) {
   operator_.Tick();
   for (StreamWorker& worker : workers_) worker.Tick();
   for (PullWorker& poller : pollers_) poller.Poll();
+  if (UsesReleases(context_.world.config().seed)) {
+    deployer_.Tick();
+    retiring_worker_.Tick();
+  }
   Tick();
 }
 
@@ -119,7 +125,13 @@ void Workload::Check() {
   if (!census.ok()) return world.OnProblem("census", census.status().ToString());
   if (std::getenv("PENSTOCK_TRACE") != nullptr) PrintChanges(world.loop().now(), census_, *census);
   census_ = *std::move(census);
+  for (const auto& [id, task] : census_.tasks) {
+    if (task.state != State::kDead) continue;
+    context_.Count(v1::DeadReason_Name(static_cast<v1::DeadReason>(task.record.dead_reason())));
+  }
   CheckInvariants(context_, census_);
+  CheckReleases(context_, census_, world.broker().store());
+  if (UsesReleases(world.config().seed) && context_.Misbehaves(15)) CheckReleasesAfterRebuild(context_);
 }
 
 void Workload::Finish() {
@@ -127,7 +139,6 @@ void Workload::Finish() {
   Check();
   for (const auto& [id, task] : census_.tasks) {
     if (!IsFinal(task.state)) context_.Expect(false, "liveness", id, "it never ended: " + Describe(task));
-    context_.Count(v1::DeadReason_Name(static_cast<v1::DeadReason>(task.record.dead_reason())));
     if (task.state == State::kCompleted && !task.record.workflow_summary().empty())
       context_.Count("workflow completed");
     for (const auto& attempt : task.attempts) {

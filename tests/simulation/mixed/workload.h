@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "tests/simulation/mixed/deployer.h"
 #include "tests/simulation/mixed/operator.h"
 #include "tests/simulation/mixed/producer.h"
 #include "tests/simulation/mixed/pull_worker.h"
@@ -35,8 +36,10 @@ class Workload final : public SimWorkload {
   const std::vector<Command> setup_;
   Census census_;
   Producer producer_{context_};
-  Operator operator_{context_, census_};
+  Deployer deployer_{context_, census_};
+  Operator operator_{context_, census_, deployer_};
   StreamWorker workers_[2] = {{context_, "first"}, {context_, "second"}};
+  StreamWorker retiring_worker_{context_, "third", /*retires=*/true};
   PullWorker pollers_[2] = {{context_, /*sqs=*/false}, {context_, /*sqs=*/true}};
 };
 

@@ -154,6 +154,7 @@ JsonArray ModelTask::ValueOf(const std::string& step) {
 void ModelTask::Redrive(const std::string& from_step) {
   status = kOpen;
   ++redrives;
+  for (auto& [name, facts] : steps) facts.started_under = FencingToken();
   bool reset = false;
   for (const v1::Step& step : view.steps()) {
     if (spec.has_workflow()) {

@@ -20,6 +20,7 @@ struct ModelTask {
     std::map<uint32_t, ModelTask*> children;  // the latest at each index
     std::deque<JsonArray> signals;            // accepted, oldest first
     std::string stored;                       // the first result of a handler's `run`
+    FencingToken started_under;               // the lease that may start the body of a `once` step
     size_t items = SIZE_MAX;                  // of a handler's fan-out, once the last page was sent
   };
 

@@ -178,6 +178,13 @@ void Oracle::ApplyCommand(const Command& command) {
   if (step == nullptr) return;
   const v1::ApplyStepRequest& request = *step->request;
   ModelTask::StepFacts& facts = tasks_.at(step->task).steps[request.name()];
+  if (request.has_start() &&
+      log_.Parse<v1::ApplyStepResponse>(replies_.at(step->ticket)).step().state() == v1::STEP_STATE_PENDING) {
+    const FencingToken earlier = std::exchange(facts.started_under, step->token);
+    tasks_.at(step->task)
+        .Expect(log_, earlier.empty() || earlier == step->token, request.name(),
+                "only one run may start a `once` step");
+  }
   if (facts.stored.empty()) facts.stored = request.run().result().data();
   if (request.map().last()) facts.items = request.map().offset() + static_cast<size_t>(request.map().tasks_size());
 }

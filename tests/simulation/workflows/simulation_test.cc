@@ -45,7 +45,8 @@ TEST(WorkflowSimulationTest, EveryWorkflowEndsAndLeavesNothing) {
                             "response lost",
                             "retried from a step",
                             "signal received",
-                            "signal timed out"}) {
+                            "signal timed out",
+                            "step interrupted"}) {
     EXPECT_TRUE(covered.contains(point)) << "no seed reached: " << point;
   }
 }

@@ -163,6 +163,7 @@ std::vector<Instruction> ProgramOf(const v1::TaskSpec& handler) {
     request.set_name(fmt::format("s{}", i));
     if (random.OneIn(6)) {
       request.mutable_run();
+      program[i].once = (seed + i) % 4 != 0;
     } else if (random.OneIn(5)) {
       request.mutable_sleep()->set_seconds(random.Between(0, 12));
     } else if (random.OneIn(4)) {

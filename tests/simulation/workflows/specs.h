@@ -38,6 +38,7 @@ struct Instruction {
   v1::ApplyStepRequest request;  // a fan-out has one task, the template of its children
   uint32_t items = 0;
   bool joins = true;     // waits for all steps so far; otherwise the handler continues, or returns early
+  bool once = false;     // a `run` step that starts at most once
   bool catches = false;  // continues if the step fails
 };
 std::vector<Instruction> ProgramOf(const v1::TaskSpec& handler);

@@ -23,6 +23,7 @@ OpenSessionCommand StepWorker::Connect() {
   open.types = {{"leaf", 0}, {"handler", 0}};
   open.concurrency = slots_;
   open.durable_steps = true;
+  open.release = release_;
   for (auto& [id, run] : runs_) {
     open.held_tasks.push_back({id, run.token, run.started});
     run.sent = false;
@@ -72,6 +73,7 @@ TaskOutcome& StepWorker::End(Run* run, OutcomeKind kind) {
 
 void StepWorker::NextStep(Run* run) {
   run->page_end = run->read_offset = 0;
+  run->start_sent = false;
   if (!run->program[run->next++].joins || run->awaited.empty()) return;
   End(run, OutcomeKind::kSnoozed).steps = std::make_shared<std::vector<std::string>>(run->awaited);
 }
@@ -112,6 +114,7 @@ void StepWorker::Continue(Run* run, double failure_percent) {
 void StepWorker::Apply(Run* run, const v1::Step& step) {
   const Instruction& instruction = run->program[run->next];
   const auto request = std::make_shared<v1::ApplyStepRequest>(instruction.request);
+  if (instruction.once && !std::exchange(run->start_sent, true)) request->mutable_start()->set_once(true);
   if (request->has_run()) request->mutable_run()->mutable_result()->set_data(JsonArray::Draw(random_.Bits()).text);
   if (request->has_map()) {
     v1::ApplyStepRequest::Map* page = request->mutable_map();
@@ -142,6 +145,7 @@ void StepWorker::Receive(Run* run, const Reply& reply) {
     run->steps.emplace();
     for (const v1::Step& step : response.steps()) {
       (*run->steps)[step.name()] = step;
+      if (step.error().type() == "interrupted") log_.covered.insert("step interrupted");
       if (step.required() == (step.state() == v1::STEP_STATE_PENDING)) {
         log_.Fail(run->id.ToString() + ": exactly the started steps are required, unlike " + step.name());
       }

@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "tests/simulation/workflows/run_log.h"
@@ -14,7 +15,8 @@ namespace penstock::broker::flowsim {
 // A worker process that follows the protocol of durable steps, and repeats its requests after a disconnect.
 class StepWorker {
  public:
-  StepWorker(uint64_t seed, uint32_t slots, RunLog& log) : random_(seed), slots_(slots), log_(log) {}
+  StepWorker(uint64_t seed, uint32_t slots, std::string release, RunLog& log)
+      : random_(seed), slots_(slots), release_(std::move(release)), log_(log) {}
 
   // Appends its next requests. About `failure_percent` of its runs end badly.
   void Act(double failure_percent, std::vector<Command>* commands);
@@ -36,6 +38,7 @@ class StepWorker {
     std::vector<std::string> awaited;
     uint32_t page_end = 0;  // of the last page that was sent for the current step
     uint32_t read_offset = 0;
+    bool start_sent = false;         // for the current step
     std::optional<Command> request;  // until it is answered
     Ticket ticket;
     bool sent = false;  // the request or the outcome, on this connection
@@ -56,6 +59,7 @@ class StepWorker {
 
   SimRandom random_;
   const uint32_t slots_;
+  const std::string release_;
   RunLog& log_;
   std::string session_;
   Ticket stream_;

@@ -24,7 +24,9 @@ class FlowWorld : private RebuildListener {
         repairs_(seed % 3 == 2),
         oracle_(log),
         operator_(random_.Bits(), {.limits = !wide_, .deletes_queues = !repairs_}, oracle_, log) {
-    for (int i = 0; i < 2; ++i) workers_.emplace_back(random_.Bits(), wide_ ? 200 : 4, log);
+    for (const char* release : {"v1", "v2"}) {
+      workers_.emplace_back(random_.Bits(), wide_ ? 200 : 4, seed % 2 == 0 ? release : "", log);
+    }
   }
 
   void Run() {
