@@ -122,9 +122,10 @@ absl::Status Connection::CheckCancelled() {
 
 absl::Status Connection::Halt(absl::Status status, Outcome outcome) {
   MutexLock lock(mu_);
-  // An invalid step may have had an effect, which the run after any other halt would repeat.
-  const auto is_invalid = [](const Outcome& halt) { return halt.stop().reason == Stop::kInvalidStep; };
-  if (!halt_outcome_ || (is_invalid(outcome) && !is_invalid(*halt_outcome_))) {
+  // An invalid step may have had an effect, which the replay after a drain or a mismatch would repeat.
+  const bool replays = halt_outcome_ && (halt_outcome_->kind() == Outcome::Kind::kRelease ||
+                                         halt_outcome_->stop().reason == Stop::kMismatch);
+  if (!halt_outcome_ || (replays && outcome.stop().reason == Stop::kInvalidStep)) {
     halt_status_ = std::move(status);
     halt_outcome_ = std::move(outcome);
   }
