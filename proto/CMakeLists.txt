@@ -3,12 +3,13 @@ set(api_protos penstock/v1/task.proto penstock/v1/task_service.proto penstock/v1
                penstock/v1/admin_service.proto penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto
                penstock/v1/bulk_service.proto penstock/v1/access_service.proto penstock/v1/cluster_service.proto
                penstock/v1/stats_service.proto penstock/v1/dev_service.proto penstock/v1/workflow_service.proto
-               penstock/v1/source_service.proto penstock/v1/broadcast_service.proto penstock/v1/output_service.proto)
+               penstock/v1/source_service.proto penstock/v1/broadcast_service.proto penstock/v1/output_service.proto
+               penstock/v1/file_service.proto)
 set(service_protos penstock/v1/task_service.proto penstock/v1/worker_service.proto penstock/v1/admin_service.proto
                    penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto penstock/v1/bulk_service.proto
                    penstock/v1/access_service.proto penstock/v1/cluster_service.proto penstock/v1/stats_service.proto
                    penstock/v1/dev_service.proto penstock/v1/workflow_service.proto penstock/v1/source_service.proto
-                   penstock/v1/broadcast_service.proto penstock/v1/output_service.proto)
+                   penstock/v1/broadcast_service.proto penstock/v1/output_service.proto penstock/v1/file_service.proto)
 set(link_protos penstock/internal/v1/link.proto penstock/internal/v1/etcd.proto)
 set(record_protos penstock/internal/v1/records.proto penstock/internal/v1/journal.proto penstock/internal/v1/erasure.proto
                   penstock/internal/v1/output.proto)
