@@ -14,7 +14,7 @@
 namespace penstock::broker {
 namespace {
 
-constexpr std::string_view kFamilies[] = {"meta", "blocks", "deltas", "tasks", "index", "history"};
+constexpr std::string_view kFamilies[] = {"meta", "blocks", "deltas", "tasks", "index", "history", "files"};
 
 std::string_view LogWord(StorageCheck::Log log) {
   if (log == StorageCheck::Log::kWhole) return "whole";

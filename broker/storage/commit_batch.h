@@ -25,8 +25,9 @@ enum class Family : uint8_t {
   kTasks = 3,    // by task id: exceptions, attempts, log lines, payloads moved out of blocks
   kIndex = 4,    // timers, unique keys, request ids, dead sets, retention
   kHistory = 5,  // finished tasks, grouped by commit
+  kFiles = 6,    // the chunks of task files; since format 7
 };
-inline constexpr int kFamilyCount = 6;
+inline constexpr int kFamilyCount = 7;
 
 class CommitBatch {
  public:

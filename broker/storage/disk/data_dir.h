@@ -20,7 +20,7 @@ namespace penstock::broker {
 // 4: attempts within a TaskRecord, TaskRecords within the history, addresses of the history as differences.
 // 5: isolation bits in the type ids of lanes, leases, TaskRecords and history (broker/model/isolation.h).
 // 6: steps and signals of large journals under their own keys, and the order in which steps ended.
-// 7: unique keys by type and group, and only the queue settings that were chosen.
+// 7: unique keys by type and group, only the queue settings that were chosen, and the family of task files.
 inline constexpr uint64_t kDataFormat = 7;
 // The oldest format whose brokers may lead after this one during a rolling upgrade. Older brokers still follow.
 // Raise this with the first change that such a leader would lose or misread, as format 4 would the steps of workflows.

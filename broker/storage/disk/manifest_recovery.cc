@@ -75,7 +75,8 @@ absl::StatusOr<bool> MayBeCut(const std::string& db_path, rocksdb::Env* env, con
   if (verdict.intact_bytes < synced->bytes) return false;
   // RocksDB looks whether all data files that it needs are there, and as long as they should be.
   const absl::StatusOr<BeneathLogs> without = LookBeneathLogs(db_path, env, verdict);
-  if (!without.ok() || without->families < kFamilyCount) return false;
+  constexpr size_t kFamiliesBeforeFormat7 = 6;
+  if (!without.ok() || without->families < kFamiliesBeforeFormat7) return false;
   auto has = [&](uint64_t number) {
     return std::any_of(logs.begin(), logs.end(), [&](const WalScan& scan) { return scan.number == number; });
   };

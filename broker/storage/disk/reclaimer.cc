@@ -24,7 +24,8 @@ bool IsDeletedInRanges(size_t family) {
 
 // Estimates assume records of equal size. Results vary so much that a few deletions may free most of a family.
 bool HoldsResults(size_t family) {
-  return family == static_cast<size_t>(Family::kTasks) || family == static_cast<size_t>(Family::kHistory);
+  return family == static_cast<size_t>(Family::kTasks) || family == static_cast<size_t>(Family::kHistory) ||
+         family == static_cast<size_t>(Family::kFiles);
 }
 
 constexpr absl::Duration kTrialPause = absl::Seconds(5);

@@ -257,6 +257,16 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   rocksdb::BlockBasedTableOptions history_table = BaseTable(cache, 32 << 10);
   history_table.filter_policy = bloom;
   add(history, history_table);
+
+  // kFiles: large chunks under growing keys, so that flushed files move down without being rewritten. Most large files
+  // are compressed already. Reads bypass the cache, which one download would otherwise empty.
+  rocksdb::ColumnFamilyOptions files = BaseFamily(small);
+  files.bottommost_compression = rocksdb::kNoCompression;
+  files.max_compaction_bytes = blocks.max_compaction_bytes;
+  files.target_file_size_base = blocks.target_file_size_base;
+  files.memtable_prefix_bloom_size_ratio = blocks.memtable_prefix_bloom_size_ratio;
+  files.memtable_whole_key_filtering = true;
+  add(files, blocks_table);
   return families;
 }
 

@@ -22,8 +22,8 @@ rocksdb::DBOptions MakeDbOptions(const RocksDbStoreOptions& options, const std::
 rocksdb::DBOptions MakeReadOnlyDbOptions(rocksdb::Env* env);
 
 // RocksDB's names of the families, in the order of their numbers. Every database has "default".
-inline constexpr std::array<const char*, kFamilyCount> kFamilyNames = {"default", "blocks", "deltas",
-                                                                       "tasks",   "index",  "history"};
+inline constexpr std::array<const char*, kFamilyCount> kFamilyNames = {"default", "blocks",  "deltas", "tasks",
+                                                                       "index",   "history", "files"};
 
 // The families in the order of their numbers.
 std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOptions& options,
