@@ -19,6 +19,7 @@ void AnswerLink(Api& api, LinkKind kind, const ResultLink& link, const std::stri
     PutBig64(&text, link.task.value());
     PutBig64(&text, static_cast<uint64_t>(link.made));
     PutBig64(&text, static_cast<uint64_t>(link.end));
+    text += link.detail;
     *url = fmt::format("{}{}{}", web_url, kind.path, api.signing_key.Seal(kind.purpose, text));
     SetTimestamp(link.end + api.context.door.WallOffset(), expire_time);
     call.End(absl::OkStatus());
@@ -31,7 +32,8 @@ std::optional<ResultLink> ReadLink(const SigningKey& key, const LinkKind& kind, 
   const std::optional<std::string> bytes = key.Unseal(kind.purpose, text);
   if (!bytes) return std::nullopt;
   Decoder decoder(*bytes);
-  return ResultLink{TaskId(decoder.Big64()), static_cast<Time>(decoder.Big64()), static_cast<Time>(decoder.Big64())};
+  return ResultLink{TaskId(decoder.Big64()), static_cast<Time>(decoder.Big64()), static_cast<Time>(decoder.Big64()),
+                    bytes->substr(3 * sizeof(uint64_t))};
 }
 
 void CreateResultLink(Api& api, const v1::CreateResultLinkRequest& request, v1::CreateResultLinkResponse* response,
@@ -41,7 +43,7 @@ void CreateResultLink(Api& api, const v1::CreateResultLinkRequest& request, v1::
 }
 
 void CreateLink(Api& api, LinkKind kind, const std::string& task_id, const absl::StatusOr<Span>& lifetime,
-                std::string* url, google::protobuf::Timestamp* expire_time, Call& call) {
+                std::string* url, google::protobuf::Timestamp* expire_time, Call& call, std::string detail) {
   const absl::StatusOr<TaskId> task = CheckTaskId(FieldPath("task_id"), task_id);
   if (!task.ok()) return call.End(task.status());
   if (!lifetime.ok()) return call.End(lifetime.status());
@@ -52,12 +54,13 @@ void CreateLink(Api& api, LinkKind kind, const std::string& task_id, const absl:
   v1::GetTaskRequest get;
   get.set_task_id(task_id);
   const auto answer = [&api, kind, task = *task, lifetime = *lifetime, web_url = std::move(web_url), url, expire_time,
-                       &call](const absl::Status& found, const auto& got) {
+                       detail = std::move(detail), &call](const absl::Status& found, const auto& got) {
     if (!found.ok()) return call.End(found);
     const ReadingTime time = api.context.ReadingNow();
     const auto& create_time = static_cast<const v1::GetTaskResponse&>(*got).task().create_time();
     const Time created = google::protobuf::util::TimeUtil::TimestampToMicroseconds(create_time) - time.wall_offset;
-    AnswerLink(api, kind, {task, std::max(time.now, created), time.now + lifetime}, web_url, url, expire_time, call);
+    AnswerLink(api, kind, {task, std::max(time.now, created), time.now + lifetime, detail}, web_url, url, expire_time,
+               call);
   };
   CallWithin(api, get, absl::ZeroDuration(), answer);
 }

@@ -29,6 +29,7 @@ struct ResultLink {
   // Both in partition time, so that setting the machine's clock neither ends a link nor lengthens it.
   Time made = 0;  // after a restore another task may get the id: it is younger
   Time end = 0;
+  std::string detail = {};  // specific to the kind of link
 };
 
 template <class Request>
@@ -39,7 +40,7 @@ absl::StatusOr<Span> ToLinkLifetime(const Request& request) {
 
 // Fills the two fields of the response, and ends the call.
 void CreateLink(Api& api, LinkKind kind, const std::string& task_id, const absl::StatusOr<Span>& lifetime,
-                std::string* url, google::protobuf::Timestamp* expire_time, Call& call);
+                std::string* url, google::protobuf::Timestamp* expire_time, Call& call, std::string detail = {});
 
 // Of what follows LinkKind::path. Nothing: this broker has not made it.
 std::optional<ResultLink> ReadLink(const SigningKey& key, const LinkKind& kind, std::string_view text);
