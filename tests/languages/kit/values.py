@@ -9,7 +9,7 @@ from typing import Any
 
 from kit.problem import BadCase, Problem, short
 
-BYTES = {"payload", "result", "checkpoint", "data"}
+BYTES = {"payload", "result", "checkpoint", "data", "reader"}
 """Fields whose values are bytes: text in cases, base64 on the way."""
 
 _NAME = re.compile(r"\$(\$|[a-z][a-z0-9_]*)")
