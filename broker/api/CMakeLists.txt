@@ -117,6 +117,7 @@ penstock_library(penstock_api
     warnings/reporter.cc
   UNIT
     demand/demand_calls.cc
+    groups/backlog.cc
     quota/exchange.cc
     quota/quota_calls.cc
     stats/history.cc

@@ -81,6 +81,7 @@ penstock_library(penstock_core
     state/id_salts.cc
     state/queue_metadata.cc
     demand/count.cc
+    groups/backlog.cc
     dispatch/cooldowns.cc
     tenancy/producers.cc
     tenancy/reserved_headers.cc
@@ -127,6 +128,7 @@ penstock_library(penstock_core
     flows/history.cc
     flows/inheritance.cc
     flows/journal_entries.cc
+    flows/map_progress.cc
     flows/input_fields.cc
     flows/journals.cc
     flows/json_values.cc

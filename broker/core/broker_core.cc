@@ -32,6 +32,7 @@
 #include "broker/core/flows/retry.h"
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/successor.h"
+#include "broker/core/groups/backlog.h"
 #include "broker/core/lookup/backfill.h"
 #include "broker/core/lookup/key_queries.h"
 #include "broker/core/output/streams.h"
@@ -486,6 +487,10 @@ void BrokerCore::Parts::Apply(Command& command) {
           },
           [&](pull::ReportCommand& report) { pull_leases.Apply(report); },
           [&](pull::ReceiptsCommand& receipts) { pull_leases.Apply(receipts); },
+          [&](GroupBacklogCommand& step) {
+            context.ReplyTo(step.ticket,
+                            groups::Advance(context, lifecycle, dispatcher, step.queue, std::move(step.scan)));
+          },
           [&](DemandCommand& step) {
             context.ReplyTo(step.ticket, demand::Advance(context, dispatcher, *step.pool, std::move(step.count)));
           },
@@ -689,7 +694,13 @@ void BrokerCore::Parts::AdvanceWorkflows() {
     dispatcher.Prepare();
     dispatcher.StartGraphs();
   }
-  if (workflows.Tick()) AdvanceTimers();
+  if (!workflows.Tick()) return;
+  AdvanceTimers();
+  for (const TaskId task : workflows.TakeProgressed()) {
+    if (!watchers.Watched(task)) continue;
+    const TaskSnapshot snapshot = queries.Snapshot(task);
+    if (snapshot.state == State::kBlocked || snapshot.state == State::kRunning) watchers.Notify(snapshot);
+  }
 }
 
 // A due graph needs no worker, so it does not wait in its lane for a throttle.

@@ -24,6 +24,7 @@
 #include "broker/core/result_cache/commands.h"
 #include "broker/model/cooling.h"
 #include "broker/model/demand.h"
+#include "broker/model/group_backlog.h"
 #include "broker/model/key_scope.h"
 #include "broker/model/queue_metadata.h"
 #include "broker/model/queue_settings.h"
@@ -550,6 +551,14 @@ struct DemandCommand {
   static bool read_only() { return true; }
 };
 
+// One step of a groups::Scan, which is also the reply.
+struct GroupBacklogCommand {
+  Ticket ticket;
+  std::string queue;
+  groups::Scan scan;
+  static bool read_only() { return true; }
+};
+
 // --- workflows: each is answered by a WorkflowReply with the response of its RPC ---
 
 // GetWorkflow or, with a token, ReadSteps.
@@ -637,7 +646,7 @@ using Command =
                  SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand, RecentBlocksCommand,
                  QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand,
                  ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
-                 TakeStatsCommand, SampleQueuesCommand, DemandCommand, GetStepsCommand, ListChildrenCommand,
+                 TakeStatsCommand, SampleQueuesCommand, DemandCommand, GroupBacklogCommand, GetStepsCommand, ListChildrenCommand,
                  ApplyStepCommand, SignalCommand, RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand,
                  pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand,
                  result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand,

@@ -44,6 +44,7 @@ class Shifter {
   void operator()(stats::Sample&) const {}
   void operator()(QueueSamplesReply&) const {}
   void operator()(demand::Count&) const {}
+  void operator()(groups::Scan&) const {}
   void operator()(WorkflowReply&) const {}
   void operator()(result_cache::CachedResult&) const {}
   void operator()(result_cache::InvalidateReply&) const {}

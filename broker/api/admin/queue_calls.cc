@@ -10,6 +10,7 @@
 #include "broker/api/calls.h"
 #include "broker/api/erasure/delete_calls.h"
 #include "broker/api/fields.h"
+#include "broker/api/groups/backlog.h"
 #include "broker/api/page_token.h"
 #include "broker/api/warnings/convert.h"
 #include "common/status.h"
@@ -26,6 +27,15 @@ void ShowQueueView(const Api& api, const QueueView& queue, v1::Queue* out) {
 template <class Response>
 void ShowQueue(const Api& api, const QueueReply& reply, Response* response) {
   ShowQueueView(api, reply.queue, response->mutable_queue());
+}
+
+void GetQueue(Api& api, const v1::GetQueueRequest& request, v1::GetQueueResponse* response, Call& call) {
+  AskThen<QueueReply>(api, call, request,
+                      [&api, &call, response, with_groups = request.include_groups()](const QueueReply& reply) {
+                        ShowQueue(api, reply, response);
+                        if (!with_groups || reply.queue.counters.available == 0) return call.End(absl::OkStatus());
+                        groups::ShowBacklogs(api, reply.queue.name, response, call);
+                      });
 }
 
 void ShowQueues(const Api& api, const StatusReply& part, v1::ListQueuesResponse* response) {
@@ -154,8 +164,7 @@ std::vector<Method> QueueMethods() {
   return {
       ByCore<v1::CreateQueueRequest, v1::CreateQueueResponse, QueueReply>(
           kChanges, Right::kAdminister, scope::Of<kClaimQueueMessage>(), route::ByQueue(), ShowQueue),
-      Shared(ByCore<v1::GetQueueRequest, v1::GetQueueResponse, QueueReply>(
-          kAsks, Right::kRead, scope::Of<kClaimQueueName>(), route::ByQueue(), ShowQueue)),
+      Shared(Unary(kAsks, Right::kRead, scope::Of<kClaimQueueName>(), route::ByQueue(), GetQueue)),
       Shared(ByCore<v1::ListQueuesRequest, v1::ListQueuesResponse, StatusReply>(
           kAsks, Right::kRead, scope::AnyQueue<FilterQueues>(), route::FanOut<MergeQueues>(), ShowQueues)),
       ByCore<v1::UpdateQueueRequest, v1::UpdateQueueResponse, QueueReply>(

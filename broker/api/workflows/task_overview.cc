@@ -2,6 +2,7 @@
 
 #include "broker/core/flows/position.h"
 #include "common/status.h"
+#include "fmt/format.h"
 #include "google/protobuf/util/time_util.h"
 #include "penstock/v1/workflow_service.pb.h"
 
@@ -18,6 +19,20 @@ absl::Status ShowFirstStepStart(const records::TaskRecord& record, v1::Task* out
     }
   }
   return absl::OkStatus();
+}
+
+// A handler's own percentage covers the whole workflow, so a fan-out only adds to its text.
+void ShowMapProgress(const TaskReader& reader, const records::JournalRecord::MapProgress& map, v1::Task* out) {
+  const bool reported = out->has_progress();
+  v1::Progress* progress = out->mutable_progress();
+  const std::string text = fmt::format("{}: {} of {}{} tasks", map.step().empty() ? "fan-outs" : map.step(),
+                                       map.ended(), map.children(), map.growing() ? "+" : "");
+  progress->set_text(progress->text().empty() ? text : fmt::format("{} ({})", progress->text(), text));
+  // The total of a growing fan-out is unknown.
+  if (!reported && !map.growing()) {
+    progress->set_percent(100.0 * static_cast<double>(map.ended()) / static_cast<double>(map.children()));
+  }
+  SetTimestamp(reader.ToWall(map.time()), progress->mutable_update_time());
 }
 
 }  // namespace
@@ -37,12 +52,14 @@ absl::Status ShowOverview(const TaskReader& reader, TaskId task, const records::
   const flows::StepPosition position = flows::PositionOf(*journal);
   out->set_current_step(position.current);
   out->set_previous_step(position.previous);
-  if (journal->has_progress() && !IsFinal(static_cast<State>(record.state()))) {
+  if (IsFinal(static_cast<State>(record.state()))) return absl::OkStatus();
+  if (journal->has_progress()) {
     v1::Progress* progress = out->mutable_progress();
     progress->set_percent(journal->progress().percent());
     progress->set_text(journal->progress().text());
     SetTimestamp(reader.ToWall(journal->progress().time()), progress->mutable_update_time());
   }
+  if (journal->has_map_progress()) ShowMapProgress(reader, journal->map_progress(), out);
   return absl::OkStatus();
 }
 

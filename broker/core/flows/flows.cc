@@ -10,6 +10,7 @@
 #include "broker/core/flows/graph_inputs.h"
 #include "broker/core/flows/graph_runner.h"
 #include "broker/core/flows/handler_steps.h"
+#include "broker/core/flows/map_progress.h"
 #include "broker/core/flows/retry.h"
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/signal_with_start.h"
@@ -123,6 +124,8 @@ void Flows::ChildEnded(TaskId child, const ParentLink& parent, const ChildEnd& e
   const TaskId task(parent.task);
   const auto flow = env_.journals.Load(task);
   Check(task, flow.ok() ? CountChild(env_, *flow, child, parent, end) : flow.status());
+  const StepRecord* step = flow.ok() ? (*flow)->FindStep(parent.step) : nullptr;
+  if (step != nullptr && PassedProgressMark(*step)) progressed_.insert(task);
 }
 
 bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result,

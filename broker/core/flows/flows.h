@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_FLOWS_FLOWS_H_
 
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -25,6 +26,8 @@ class Flows final : public Lifecycle::Workflows, public Enqueuer::Signals {
   // Advances workflows within the batch's budget. False: there were none.
   bool Tick();
   Time next_due() const { return env_.work.next_due(); }
+  // The workflows whose fan-outs have advanced visibly since the last call.
+  std::set<TaskId> TakeProgressed() { return std::exchange(progressed_, {}); }
   // At the end of each batch.
   void Flush();
   // Stores the last progress report of a handler that is about to suspend.
@@ -63,6 +66,7 @@ class Flows final : public Lifecycle::Workflows, public Enqueuer::Signals {
 
   Env env_;
   HeldPolls held_polls_{env_};
+  std::set<TaskId> progressed_;
 };
 
 }  // namespace penstock::broker::flows

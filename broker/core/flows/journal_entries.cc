@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/hash/hash.h"
+#include "broker/core/flows/map_progress.h"
 #include "broker/core/flows/position.h"
 
 namespace penstock::broker::flows {
@@ -90,6 +91,7 @@ std::string WriteEntries(CoreContext& context, Flow* flow) {
   records::JournalRecord& journal = flow->journal;
   journal.clear_current_step();
   journal.clear_previous_step();
+  UpdateMapProgress(&journal, context.now.wall);
   if (journal.entry_owner() == 0) {
     std::string whole = journal.SerializeAsString();
     if (whole.size() <= kSingleRecordBytes || journal.discarded()) return whole;

@@ -1,7 +1,7 @@
 # Workflows on real brokers, with workers that speak the wire protocol.
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS penstock-broker REQUIRES python-grpc)
-foreach(name validation inheritance inputs permissions failures stopped replay run_steps)
+foreach(name validation inheritance inputs permissions failures stopped replay run_steps map_progress)
   penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py LABELS quick ${options})
 endforeach()
 foreach(name scenarios features steps)
