@@ -9,3 +9,5 @@ handlers:
     command: [sh, -c, 'cat > /dev/null; echo "550 no such user" >&2; exit 1']
   - type: report.make       # takes a second
     command: [sh, -c, 'sleep 1; cat']
+  - type: text.sort         # sorts the lines of its input files into sorted.txt
+    command: [sh, -c, 'sort "$PENSTOCK_INPUT_DIR"/* > "$PENSTOCK_OUTPUT_DIR"/sorted.txt']
