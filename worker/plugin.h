@@ -126,6 +126,12 @@ typedef struct penstock_task {
   /* The task's FIFO key and its group; empty: none. */
   penstock_text key;
   penstock_text group;
+
+  /* Check PENSTOCK_HAS_FIELD for these too. */
+
+  /* The names of the task's input files; see penstock_run.input_path. */
+  size_t file_count;
+  const penstock_text* file_names;
 } penstock_task;
 
 /* What a handler can have left alone for a while beside its task; see penstock_run.cool. */
@@ -194,6 +200,16 @@ typedef struct penstock_run {
   int (*emit_json)(penstock_run_context* context, penstock_text json);
   /* Adds to the amount of a unit, such as "tokens", that this run has used. The total corrects the throttles. */
   int (*report_cost)(penstock_run_context* context, penstock_text unit, int64_t amount);
+
+  /* Task files. Check PENSTOCK_HAS_FIELD. These return 0 and set *path, which ends with a zero byte and is private to
+   * the run. The host removes the files after the run. After another return value, the handler should return: the
+   * attempt ends with the host's error, whatever outcome the handler reports. */
+
+  /* Downloads an input file, unless this run has done so. An unknown name rejects the task. */
+  int (*input_path)(penstock_run_context* context, penstock_text name, penstock_text* path);
+  /* A directory that starts empty. After done, the files in it become the task's outputs. A subdirectory, a symbolic
+   * link, a special file, an invalid name or an oversized file rejects the task. */
+  int (*output_dir)(penstock_run_context* context, penstock_text* path);
 } penstock_run;
 
 /* Runs one attempt. user_data is what was registered. */

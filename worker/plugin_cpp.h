@@ -167,6 +167,28 @@ class Task {
     return PENSTOCK_HAS_FIELD(&run_, report_cost) && run_.report_cost(run_.context, ToText(unit), amount) == 0;
   }
 
+  // The names of the task's input files.
+  std::vector<std::string> files() const {
+    std::vector<std::string> names;
+    if (!PENSTOCK_HAS_FIELD(&task_, file_names)) return names;
+    for (size_t i = 0; i < task_.file_count; ++i) names.emplace_back(ToView(task_.file_names[i]));
+    return names;
+  }
+  // The path of an input file, which is downloaded first, and the directory whose files are attached after Done; see
+  // plugin.h. After std::nullopt, return Outcome::Retry. The host replaces it with its error, unless it is too old.
+  [[nodiscard]] std::optional<std::string> InputPath(std::string_view name) {
+    penstock_text path = {};
+    if (!PENSTOCK_HAS_FIELD(&run_, input_path) || run_.input_path(run_.context, ToText(name), &path) != 0) {
+      return std::nullopt;
+    }
+    return std::string(ToView(path));
+  }
+  [[nodiscard]] std::optional<std::string> OutputDir() {
+    penstock_text path = {};
+    if (!PENSTOCK_HAS_FIELD(&run_, output_dir) || run_.output_dir(run_.context, &path) != 0) return std::nullopt;
+    return std::string(ToView(path));
+  }
+
   // How far it is: 0 to 100.
   void Progress(double percent, std::string_view text = {}) { run_.progress(run_.context, percent, ToText(text)); }
   // A line that is kept with the task.

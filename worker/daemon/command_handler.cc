@@ -16,6 +16,7 @@
 #include "worker/daemon/environment.h"
 #include "worker/daemon/error_lines.h"
 #include "worker/daemon/failure_cause.h"
+#include "worker/daemon/file_directories.h"
 #include "worker/daemon/follow_up_file.h"
 #include "worker/daemon/glibc_compat.h"
 #include "worker/daemon/program.h"
@@ -90,6 +91,10 @@ absl::Status CheckpointFileWithItems() {
       "penstock-checkpoint line instead");
 }
 
+Outcome OutcomeOfFileError(const TaskContext& context, std::string_view variable, const absl::Status& error) {
+  return context.cancelled() ? Outcome::Cancelled() : Outcome::FromStatus(Annotate(error, variable));
+}
+
 }  // namespace
 
 absl::Duration EndGrace(const CommandOptions& options) { return options.kill_grace + kAfterKill; }
@@ -101,15 +106,22 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     if (made.ok()) made = files.WritePayload(payload);
     payload = {};
   }
+  FileDirectories directories(context);
+  if (made.ok()) made = directories.Create(files.folder());
   if (!made.ok()) return Outcome::Retry({"command", std::string(ToStd(made.message())), ""});
+  for (const File& file : context.files()) {
+    const absl::Status downloaded = directories.Download(file).status();
+    if (!downloaded.ok()) return OutcomeOfFileError(context, "PENSTOCK_INPUT_DIR", downloaded);
+  }
   WriteOrder order(files);
   Program program;
-  made = program.Start({options.command, VariablesOfRun(options, context, files), options.directory, options.memory_max,
-                        options.cpu_seconds_max, options.open_files_max},
+  made = program.Start({options.command, VariablesOfRun(options, context, files, directories), options.directory,
+                        options.memory_max, options.cpu_seconds_max, options.open_files_max},
                        [&](int errors) { order.WatchErrors(errors); });
   if (!made.ok()) return Outcome::Retry({"command", std::string(ToStd(made.message())), ""});
 
-  ProgramOutput output(options.result_max);
+  const size_t result_max = std::min<uint64_t>(options.result_max, context.result_bytes_max());
+  ProgramOutput output(result_max);
   const auto take_result = [&](std::string_view text) { output.Add(text); };
   FollowUpFile follow_ups(files, context);
   bool at_last_byte = false;  // of those that were read from the standard error
@@ -183,17 +195,22 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   if (!lines.output().error().ok()) return Outcome::FromStatus(lines.output().error());
   if (!checkpoint_error.ok()) return Outcome::FromStatus(Annotate(checkpoint_error, "PENSTOCK_CHECKPOINT_FILE"));
   if (ended_well && output.too_large()) {
-    return Outcome::Reject({"result too large",
-                            fmt::format("the result exceeds {} bytes; write logs to standard error, store a large "
-                                        "result elsewhere and print its location, or raise result_max",
-                                        options.result_max),
-                            lines.tail()});
+    return Outcome::Reject(
+        {"result too large",
+         fmt::format("the result exceeds {} bytes; write logs to standard error, write large "
+                     "output to a file in PENSTOCK_OUTPUT_DIR, or raise {}",
+                     result_max, result_max < options.result_max ? "the broker's limits.result" : "result_max"),
+         lines.tail()});
   }
   if (ended_well) {
     const absl::Status enqueued = follow_ups.EnqueueRest();
-    if (enqueued.ok()) return Outcome::Done(output.TakeResult(), options.result_content_type);
-    return Outcome::Reject(
-        {"enqueue", fmt::format("PENSTOCK_ENQUEUE_FILE: {}", ToStd(enqueued.message())), lines.tail()});
+    if (!enqueued.ok()) {
+      return Outcome::Reject(
+          {"enqueue", fmt::format("PENSTOCK_ENQUEUE_FILE: {}", ToStd(enqueued.message())), lines.tail()});
+    }
+    const absl::Status attached = directories.AttachOutputs();
+    if (!attached.ok()) return OutcomeOfFileError(context, "PENSTOCK_OUTPUT_DIR", attached);
+    return Outcome::Done(output.TakeResult(), options.result_content_type);
   }
   HandlerError error;
   if (WIFEXITED(status)) {

@@ -22,6 +22,7 @@ namespace penstock {
 //         saved within a second, and when it ends without success; a file that is renamed over it is never seen half
 //         written. Tasks that it writes into PENSTOCK_ENQUEUE_FILE, JSON objects (daemon/task_json.h), are enqueued in
 //         the commit that completes this one, or not at all. A checkpoint stores those that were written before it.
+//   files PENSTOCK_INPUT_DIR has the task's input files. The files in PENSTOCK_OUTPUT_DIR are attached after a success.
 //   end   exit code 0: completed. One of reject_exit_codes: dead, rejected. Any other, or a signal: the attempt failed,
 //         or was snoozed if it said so. The error's message is the last line of standard error, its detail those before
 //         it. On cancel and timeout the program and all that it started get SIGTERM, and SIGKILL kill_grace later; half

@@ -60,6 +60,13 @@ nlohmann::ordered_json AboutTask(const TaskContext& context) {
     task["parent_step"] = parent->step;
     if (parent->index) task["parent_index"] = *parent->index;
   }
+  for (const File& file : context.files()) {
+    task["files"].push_back(nlohmann::ordered_json{{"name", file.name},
+                                                   {"content_type", file.content_type},
+                                                   {"size", file.size},
+                                                   {"sha256", file.sha256},
+                                                   {"file_id", file.file_id}});
+  }
   return task;
 }
 
@@ -115,7 +122,7 @@ std::map<std::string, std::string> ConfiguredVariables(const CommandOptions& opt
 }
 
 std::vector<std::string> VariablesOfRun(const CommandOptions& options, const TaskContext& context,
-                                        const RunFiles& files) {
+                                        const RunFiles& files, const FileDirectories& directories) {
   std::map<std::string, std::string> variables = ConfiguredVariables(options);
   const nlohmann::ordered_json about = AboutTask(context);
   for (const auto& [name, value] : about.items()) {
@@ -140,6 +147,8 @@ std::vector<std::string> VariablesOfRun(const CommandOptions& options, const Tas
   variables["PENSTOCK_TASK_FILE"] = files.task_path();
   variables["PENSTOCK_CHECKPOINT_FILE"] = files.checkpoint_path();
   variables["PENSTOCK_ENQUEUE_FILE"] = files.tasks_path();
+  variables["PENSTOCK_INPUT_DIR"] = directories.input();
+  variables["PENSTOCK_OUTPUT_DIR"] = directories.output();
   if (options.payload_in_file) variables["PENSTOCK_PAYLOAD_FILE"] = files.payload_path();
   std::vector<std::string> texts;
   for (const auto& [name, value] : variables) texts.push_back(fmt::format("{}={}", name, value));

@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "worker/daemon/command_handler.h"
+#include "worker/daemon/file_directories.h"
 #include "worker/daemon/run_files.h"
 #include "worker/task_context.h"
 
@@ -23,7 +24,7 @@ std::map<std::string, std::string> ConfiguredVariables(const CommandOptions& opt
 
 // These and what the task is, as NAME=value, each name once. docs/guides/handlers.md lists them.
 std::vector<std::string> VariablesOfRun(const CommandOptions& options, const TaskContext& context,
-                                        const RunFiles& files);
+                                        const RunFiles& files, const FileDirectories& directories);
 
 // The same about the task as JSON, for texts that no variable can hold as they are: what two names of headers have in
 // common, lines in tags, zero bytes, headers of more than 128 KiB.

@@ -23,7 +23,7 @@
 #include "worker/daemon/plugin_host.h"
 #include "worker/daemon/program.h"
 #include "worker/daemon/push/handler.h"
-#include "worker/daemon/run_files.h"
+#include "worker/daemon/run_directory.h"
 #include "worker/monitoring/routes.h"
 #include "worker/worker.h"
 
@@ -86,6 +86,19 @@ void CheckResources(const penstock::DaemonOptions& options) {
 
 bool RunsPrograms(const penstock::HandlerEntry& entry) {
   return entry.http ? !entry.http->token_command.empty() : entry.plugin.empty();
+}
+
+void PrepareTaskDirectories(const penstock::DaemonOptions& options) {
+  const auto only_pushes = [](const penstock::HandlerEntry& entry) { return entry.http && !RunsPrograms(entry); };
+  if (std::all_of(options.handlers.begin(), options.handlers.end(), only_pushes)) return;
+  if (const int removed = penstock::RemoveLeftRunFolders(); removed > 0) {
+    penstock::LogFor("worker").info("removed temporary directories left by killed workers folders={}", removed);
+  }
+  if (const std::string directory = penstock::TaskFileDirectory(); penstock::IsInMemory(directory)) {
+    penstock::LogFor("worker").warn(
+        "task files will use memory; set TMPDIR to a directory on a disk, or mount one at /var/tmp directory={}",
+        directory);
+  }
 }
 
 bool RaiseFileLimit(const penstock::DaemonOptions& options, bool has_commands) {
@@ -152,9 +165,7 @@ int main(int argc, char** argv) {
         "concurrency={}",
         options.worker.concurrency);
   }
-  if (const int removed = has_commands ? penstock::RemoveLeftRunFolders() : 0; removed > 0) {
-    penstock::LogFor("worker").info("removed temporary directories left by killed workers folders={}", removed);
-  }
+  PrepareTaskDirectories(options);
   // The worker says itself why it is not connected.
   penstock::LogForGrpc(spdlog::level::debug);
   // Before plug-ins initialize, so that heap profiles include their memory.

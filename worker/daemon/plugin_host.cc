@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <deque>
 #include <functional>
+#include <map>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -16,6 +18,7 @@
 #include "common/text.h"
 #include "common/version.h"
 #include "fmt/format.h"
+#include "worker/daemon/file_directories.h"
 #include "worker/daemon/task_json.h"
 #include "worker/plugin.h"
 
@@ -49,6 +52,46 @@ absl::Status Enqueue(TaskContext& context, const std::string& queue, const std::
   return context.EnqueueSpec(std::move(task));
 }
 
+// The task files of one run of a plug-in. Texts stay valid as long as this object. Not thread-safe.
+class PluginFiles {
+ public:
+  explicit PluginFiles(TaskContext& context)
+      : context_(context), directories_(context), error_(directories_.Create()) {}
+
+  // These two return the code of their ABI function.
+  int InputPath(const std::string& name, penstock_text* path) {
+    if (error_.ok() && !paths_.contains(name)) error_ = Download(name);
+    if (error_.ok()) *path = Text(paths_.at(name));
+    return error_.ok() ? 0 : 1;
+  }
+  int OutputDirectory(penstock_text* path) const {
+    if (error_.ok()) *path = Text(directories_.output());
+    return error_.ok() ? 0 : 1;
+  }
+
+  // Attaches the outputs of a successful run. Returns the run's first error.
+  absl::Status Finish(bool succeeded) {
+    if (!error_.ok() || !succeeded) return error_;
+    return Annotate(directories_.AttachOutputs(), "output directory");
+  }
+
+ private:
+  absl::Status Download(const std::string& name) {
+    for (const File& file : context_.files()) {
+      if (file.name != name) continue;
+      ASSIGN_OR_RETURN(std::string path, directories_.Download(file));
+      paths_.emplace(name, std::move(path));
+      return absl::OkStatus();
+    }
+    return absl::NotFoundError(fmt::format("the task has no input file '{}'; attach it when you enqueue", name));
+  }
+
+  TaskContext& context_;
+  FileDirectories directories_;
+  absl::Status error_;
+  std::map<std::string, std::string> paths_;  // of the downloaded inputs
+};
+
 // One run of a handler: what it is given, and what it tells. Stays where it is while the handler runs.
 class Call {
  public:
@@ -68,14 +111,21 @@ class Call {
     if (!outcome_) outcome_ = std::move(told);
   }
 
+  PluginFiles& Files() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    if (files_ == nullptr) files_ = std::make_unique<PluginFiles>(context_);
+    return *files_;
+  }
+
   TaskContext& context_;
   const std::string id_;
   std::vector<penstock_header> headers_;
+  std::vector<penstock_text> file_names_;
   penstock_task task_ = {};
   penstock_run functions_ = {};
   Mutex mu_;                                             // the functions may be called from any thread
   std::optional<Outcome> outcome_ ABSL_GUARDED_BY(mu_);  // the first that was told counts
   CoolScope cool_ ABSL_GUARDED_BY(mu_) = CoolScope::kTask;
+  std::unique_ptr<PluginFiles> files_ ABSL_GUARDED_BY(mu_);  // null until the handler asks for a path
 };
 
 Call::Call(TaskContext& context, std::string_view payload) : context_(context), id_(context.id().ToString()) {
@@ -96,6 +146,9 @@ Call::Call(TaskContext& context, std::string_view payload) : context_(context), 
   task_.checkpoint = Text(context.checkpoint());
   task_.key = Text(context.key());
   task_.group = Text(context.group());
+  for (const File& file : context.files()) file_names_.push_back(Text(file.name));
+  task_.file_count = file_names_.size();
+  task_.file_names = file_names_.data();
 
   functions_.struct_size = sizeof(functions_);
   functions_.context = reinterpret_cast<penstock_run_context*>(this);
@@ -143,10 +196,32 @@ Call::Call(TaskContext& context, std::string_view payload) : context_(context), 
   functions_.report_cost = [](penstock_run_context* run, penstock_text unit, int64_t amount) {
     return LogUnlessOk(Of(run).context_, "cost not reported", Of(run).context_.ReportCost(String(unit), amount));
   };
+  functions_.input_path = [](penstock_run_context* run, penstock_text name, penstock_text* path) {
+    Call& call = Of(run);
+    MutexLock lock(call.mu_);
+    return call.Files().InputPath(String(name), path);
+  };
+  functions_.output_dir = [](penstock_run_context* run, penstock_text* path) {
+    Call& call = Of(run);
+    MutexLock lock(call.mu_);
+    return call.Files().OutputDirectory(path);
+  };
 }
 
 Outcome Call::End() {
   MutexLock lock(mu_);
+  if (files_ != nullptr) {
+    const absl::Status status = files_->Finish(outcome_ && outcome_->kind() == Outcome::Kind::kDone);
+    if (!status.ok()) return context_.cancelled() ? Outcome::Cancelled() : Outcome::FromStatus(status);
+  }
+  if (outcome_ && outcome_->result().size() > context_.result_bytes_max()) {
+    return Outcome::Reject(
+        {"result too large",
+         fmt::format("the result has {} bytes, but the broker accepts at most {}; write large output "
+                     "to a file in the run's output directory (output_dir)",
+                     outcome_->result().size(), context_.result_bytes_max()),
+         ""});
+  }
   if (!outcome_) return Outcome::Retry({"no outcome", "the plug-in's handler returned without an outcome", ""});
   if (outcome_->kind() == Outcome::Kind::kSnooze) return Outcome::Snooze(outcome_->delay(), cool_);
   if (outcome_->kind() == Outcome::Kind::kRetry && outcome_->delay() >= absl::ZeroDuration()) {

@@ -20,8 +20,8 @@
 namespace penstock {
 namespace {
 
-// Of a running program: three pipes, the guard's socket, and the folder of its files. And what the worker has besides.
-constexpr rlim_t kFilesOfAProgram = 5, kOtherFiles = 256;
+// Of a running program: three pipes, the guard's socket, and two locked directories. And what the worker has besides.
+constexpr rlim_t kFilesOfAProgram = 6, kOtherFiles = 256;
 
 // Read of a pipe in one turn: as much as a pipe holds if nobody made it larger.
 constexpr size_t kTurnBytes = 64 << 10;

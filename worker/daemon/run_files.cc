@@ -1,14 +1,11 @@
 #include "worker/daemon/run_files.h"
 
 #include <fcntl.h>
-#include <stdlib.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <filesystem>
 #include <utility>
 
 #include "common/status.h"
@@ -22,36 +19,6 @@ namespace {
 constexpr size_t kTasksBytesMax = 16 << 20;
 // The most that a broker can be set to take (limits.checkpoint).
 constexpr size_t kCheckpointBytesMax = 1 << 20;
-
-// Not "penstock-run-", as in 0.1: that did not lock its folders, and would lose those that it uses.
-constexpr char kFolderPrefix[] = "penstock-task-";
-
-std::string TemporaryFolder() {
-  const char* const folder = getenv("TMPDIR");
-  return folder != nullptr && *folder != 0 ? folder : "/tmp";
-}
-
-enum class Lock {
-  kOurs,
-  kTaken,  // by its owner, or removed by who had it before
-  kNone,   // another user's, or on a file system that cannot lock: nobody removes it but its owner
-};
-
-// Opens a folder of this user's and locks it. Programs do not inherit the descriptor, so that the lock ends with the
-// worker. `fd`: -1 if it cannot be opened.
-Lock LockFolder(const std::string& path, int* fd) {
-  *fd = open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  struct stat opened, named;
-  if (*fd < 0) return errno == ENOENT ? Lock::kTaken : Lock::kNone;
-  if (fstat(*fd, &opened) != 0 || opened.st_uid != geteuid()) return Lock::kNone;
-  if (flock(*fd, LOCK_EX | LOCK_NB) != 0) return errno == EWOULDBLOCK ? Lock::kTaken : Lock::kNone;
-  const bool there = stat(path.c_str(), &named) == 0 && named.st_ino == opened.st_ino;
-  return there ? Lock::kOurs : Lock::kTaken;
-}
-
-void CloseFolder(int fd) {
-  if (fd >= 0) close(fd);
-}
 
 absl::Status WriteFile(const std::string& path, std::string_view content) {
   const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -91,24 +58,8 @@ absl::StatusOr<std::string> ReadFile(const std::string& path, size_t size_max) {
 
 }  // namespace
 
-RunFiles::~RunFiles() {
-  if (folder_.empty()) return;
-  std::error_code error;
-  std::filesystem::remove_all(folder_, error);
-  CloseFolder(lock_);
-}
-
 absl::Status RunFiles::Make(std::string_view checkpoint, std::string_view task) {
-  while (folder_.empty()) {
-    std::string folder = TemporaryFolder() + "/" + kFolderPrefix + "XXXXXX";
-    if (mkdtemp(folder.data()) == nullptr) return absl::ErrnoToStatus(errno, "cannot create the directory " + folder);
-    // A worker that starts in this moment may have taken it for one that was left: then it removes it.
-    if (LockFolder(folder, &lock_) != Lock::kTaken) {
-      folder_ = std::move(folder);
-    } else {
-      CloseFolder(lock_);
-    }
-  }
+  RETURN_IF_ERROR(directory_.Create(TemporaryDirectory()));
   RETURN_IF_ERROR(WriteFile(task_path(), task));
   RETURN_IF_ERROR(WriteFile(tasks_path(), ""));
   RETURN_IF_ERROR(WriteFile(checkpoint_path(), checkpoint));
@@ -145,23 +96,6 @@ absl::StatusOr<std::string> RunFiles::Tasks() const {
     return absl::ResourceExhaustedError(fmt::format("the file exceeds {} bytes", kTasksBytesMax));
   }
   return content;
-}
-
-int RemoveLeftRunFolders() {
-  int removed = 0;
-  std::error_code error;
-  for (std::filesystem::directory_iterator entry(TemporaryFolder(), error), end; !error && entry != end;
-       entry.increment(error)) {
-    if (!entry->path().filename().string().starts_with(kFolderPrefix)) continue;
-    int lock;
-    if (LockFolder(entry->path().string(), &lock) == Lock::kOurs) {
-      std::error_code problem;
-      std::filesystem::remove_all(entry->path(), problem);
-      if (!problem) ++removed;
-    }
-    CloseFolder(lock);
-  }
-  return removed;
 }
 
 }  // namespace penstock

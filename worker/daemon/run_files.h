@@ -11,31 +11,26 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "worker/daemon/run_directory.h"
 
 namespace penstock {
 
 // The files of one run of a command: what its task is; its payload, if it wants that in a file; its checkpoint; and the
-// tasks that it enqueues. In a folder of their own (below TMPDIR, or /tmp), which is removed when this goes, or by
-// RemoveLeftRunFolders if the worker was killed: the folder is locked as long as its owner lives. Not thread-safe.
+// tasks that it enqueues. They are in a RunDirectory. Not thread-safe.
 class RunFiles {
  public:
   static constexpr char kCheckpointName[] = "checkpoint";
   static constexpr char kTasksName[] = "enqueue";
 
-  RunFiles() = default;
-  ~RunFiles();
-  RunFiles(const RunFiles&) = delete;
-  RunFiles& operator=(const RunFiles&) = delete;
-
   // Makes the folder, the files that say what was saved and what the task is, and an empty one for tasks. Once.
   absl::Status Make(std::string_view checkpoint, std::string_view task);
   absl::Status WritePayload(std::string_view payload);
 
-  const std::string& folder() const { return folder_; }
-  std::string task_path() const { return folder_ + "/task.json"; }
-  std::string payload_path() const { return folder_ + "/payload"; }
-  std::string checkpoint_path() const { return folder_ + "/" + kCheckpointName; }
-  std::string tasks_path() const { return folder_ + "/" + kTasksName; }
+  const std::string& folder() const { return directory_.path(); }
+  std::string task_path() const { return folder() + "/task.json"; }
+  std::string payload_path() const { return folder() + "/payload"; }
+  std::string checkpoint_path() const { return folder() + "/" + kCheckpointName; }
+  std::string tasks_path() const { return folder() + "/" + kTasksName; }
 
   // What the command wrote into the checkpoint's file since this was asked last. Unless the write is known to be
   // `complete`, the file must be unchanged since the previous call. `was_written` is called after the read, and
@@ -57,15 +52,11 @@ class RunFiles {
   };
   Stamp StampOfCheckpoint() const;
 
-  std::string folder_;      // empty: none
-  int lock_ = -1;           // the folder, locked
+  RunDirectory directory_;
   std::string checkpoint_;  // as it was handed in, or seen last
   Stamp read_;              // of that
   Stamp looked_;            // at the last look
 };
-
-// Removes the folders of this user's workers that were killed, and returns how many. Leaves those whose owner lives.
-int RemoveLeftRunFolders();
 
 }  // namespace penstock
 

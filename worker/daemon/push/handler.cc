@@ -33,6 +33,12 @@ class Pusher {
   explicit Pusher(Options options) : options_(std::move(options)) {}
 
   Outcome Handle(TaskContext& context, std::string_view payload) {
+    if (!context.files().empty()) {
+      return Outcome::Reject({"http request",
+                              "the task has input files, which HTTP push cannot deliver; handle it with a program, a "
+                              "plug-in or a library, or put the data into the payload",
+                              ""});
+    }
     absl::StatusOr<Request> request = BuildRequest(options_, context, payload);
     if (!request.ok()) return Outcome::Reject({"http request", std::string(request.status().message()), ""});
     if (options_.callback == absl::ZeroDuration()) {

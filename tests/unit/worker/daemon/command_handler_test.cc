@@ -266,6 +266,7 @@ TEST_F(CommandTest, TooLargeResultIsRejected) {
   Outcome outcome = Run(options);
   EXPECT_EQ(outcome.kind(), Outcome::Kind::kReject);
   EXPECT_THAT(outcome.error().message, StartsWith("the result exceeds 1000 bytes"));
+  EXPECT_THAT(outcome.error().message, HasSubstr("PENSTOCK_OUTPUT_DIR"));
 }
 
 TEST_F(CommandTest, AProgramWithTooMuchOutputRunsToItsEnd) {

@@ -3,7 +3,7 @@
 
 // A host of plug-ins for tests: loads a shared library through the C ABI as the worker daemon does, runs tasks with its
 // handlers and records what they tell. Libraries stay loaded, as plug-ins do. It is one of version 0.1: its structs end
-// where those of 0.1 ended, so that plug-ins are seen to bear that.
+// where those of 0.1 ended, so that plug-ins are seen to bear that. A run with an `output_dir` also has task files.
 
 #include <dlfcn.h>
 #include <stddef.h>
@@ -41,6 +41,9 @@ struct FakeRun {
   int outcomes_told = 0;
   std::vector<std::pair<double, std::string>> progress;
   std::vector<std::string> log;
+
+  std::map<std::string, std::string> inputs;  // paths by name
+  std::string output_dir;
 
   // Asked at every is_cancelled.
   std::function<bool(const FakeRun& run)> cancelled = [](const FakeRun&) { return false; };
@@ -113,6 +116,11 @@ class FakeHost {
     view.content_type = Text(task.content_type);
     view.fencing_token = task.fencing_token;
     view.deadline_unix_micros = task.deadline_unix_micros;
+    std::vector<penstock_text> names;
+    for (const auto& [name, path] : record->inputs) names.push_back(Text(name));
+    view.file_count = names.size();
+    view.file_names = names.data();
+    if (!record->output_dir.empty()) view.struct_size = sizeof(view);
     const penstock_run run = RunFunctions(record);
     const auto& [handler, user_data] = handlers_.at(task.type);
     handler(user_data, &view, &run);
@@ -121,7 +129,7 @@ class FakeHost {
   // The functions by which a handler tells `record`.
   static penstock_run RunFunctions(FakeRun* record) {
     penstock_run run = {};
-    run.struct_size = offsetof(penstock_run, save_checkpoint);
+    run.struct_size = record->output_dir.empty() ? offsetof(penstock_run, save_checkpoint) : sizeof(run);
     run.context = reinterpret_cast<penstock_run_context*>(record);
     run.progress = [](penstock_run_context* context, double percent, penstock_text text) {
       const std::lock_guard<std::mutex> lock(Record(context)->mu);
@@ -146,6 +154,14 @@ class FakeHost {
     run.snooze = [](penstock_run_context* context, double seconds) { Tell(context, "snooze", seconds, {}, {}); };
     run.reject = [](penstock_run_context* context, penstock_text error_type, penstock_text message) {
       Tell(context, "reject", 0, error_type, message);
+    };
+    run.input_path = [](penstock_run_context* context, penstock_text name, penstock_text* path) {
+      *path = Text(Record(context)->inputs.at(String(name)));
+      return 0;
+    };
+    run.output_dir = [](penstock_run_context* context, penstock_text* path) {
+      *path = Text(Record(context)->output_dir);
+      return 0;
     };
     return run;
   }

@@ -1,6 +1,8 @@
 // A plug-in in C++ whose handlers end in every way that there is.
 
 #include <chrono>
+#include <filesystem>
+#include <optional>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -51,6 +53,21 @@ void Register(Registry& registry) {
     }
     return Outcome::Done(accepted, "text/plain");
   });
+  // Copies the input that the payload names, and returns the names of all inputs. It ignores the host's errors.
+  registry.Handle("copy", [](Task& task) {
+    const std::optional<std::string> input = task.InputPath(task.payload());
+    const std::optional<std::string> output = task.OutputDir();
+    if (input && output) std::filesystem::copy_file(*input, *output + "/copy");
+    std::string names;
+    for (const std::string& name : task.files()) names += name + ";";
+    return Outcome::Done(names, "text/plain");
+  });
+  registry.Handle("link", [](Task& task) {
+    if (const std::optional<std::string> output = task.OutputDir())
+      std::filesystem::create_symlink(".", *output + "/link");
+    return Outcome::Done();
+  });
+  registry.Handle("large", [](Task&) { return Outcome::Done(std::string(2 << 20, 'x')); });
   registry.Handle("resume", [](Task& task) {
     task.SaveCheckpoint(std::string(task.checkpoint()) + " " + std::string(task.key()) + "+");
     return Outcome::RetryAfter(std::chrono::seconds(30), "429", "slow down", penstock::plugin::Cool::kKey);
