@@ -5,7 +5,6 @@
 #include <map>
 #include <set>
 
-#include "common/percent_encoding.h"
 #include "common/utf8.h"
 #include "fmt/core.h"
 
@@ -73,7 +72,7 @@ std::string NameOf(const std::string& title, std::set<std::string>* taken) {
   if (name.empty()) name = "report";
   std::string free = name;
   for (int i = 2; !taken->insert(free).second; ++i) free = fmt::format("{}-{}", name, i);
-  return free + ".html";
+  return free;
 }
 
 }  // namespace
@@ -86,13 +85,9 @@ std::vector<ReportPage> PagesOf(const std::vector<std::string>& files) {
   const std::vector<std::string> titles = TitlesOf(files);
   for (size_t i = 0; i < files.size(); ++i) {
     const std::string title = ToTitle(titles[i]);
-    pages.push_back({title, NameOf(title, &taken), {files[i]}});
+    const std::string name = NameOf(title, &taken);
+    pages.push_back({title, name + ".html", name + ".xml"});
   }
-  pages.push_back({all, all_name, files});
+  pages.push_back({all, all_name + ".html", ""});
   return pages;
-}
-
-std::string PathText(const std::string& path) {
-  if (penstock::IsUtf8(path)) return path;
-  return "file://" + penstock::PercentEncode(path, "/");
 }

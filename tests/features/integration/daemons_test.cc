@@ -249,18 +249,15 @@ TEST_F(DaemonsTest, ReportPluginMakesAReport) {
   StartBroker();
   auto client = Connect();
   auto worker = StartWorker(fmt::format("  - plugin: {}\n", BuildPath("lib/penstock/plugins/penstock-report.so")));
-  const std::string payload = fmt::format(
-      R"({{"title":"T","inline":["<testsuite name='s'><testcase name='a' time='1'/></testsuite>"],"output":"{}"}})",
-      folder_.path() + "/report.html");
-  auto result = client->Wait<std::string>(client->Enqueue("q", "report.generate", payload).value(), kLong);
+  const FileSource junit = FileSource::Bytes("<testsuite name='s'><testcase name='a' time='1'/></testsuite>");
+  const TaskId id = client->Enqueue("q", "report.generate", "", {.files = {{"junit.xml", junit}}}).value();
+  auto result = client->Wait<std::string>(id, kLong);
   ASSERT_TRUE(result.ok()) << result.status();
   EXPECT_THAT(*result, HasSubstr("\"tests\":1"));
-  EXPECT_TRUE(std::filesystem::exists(folder_.path() + "/report.html"));
+  EXPECT_EQ(client->DownloadTo(id, "report.html", folder_.path() + "/report.html"), absl::OkStatus());
   // Broken XML is dead at once, with the parser's message and position.
   auto broken = client->WaitTask(
-      client->Enqueue("q", "report.generate", R"({"title":"T","inline":["<testsuite>"],"output":"/tmp/x.html"})")
-          .value(),
-      kLong);
+      client->Enqueue("q", "report.generate", R"({"title":"T","inline":["<testsuite>"]})").value(), kLong);
   EXPECT_EQ(broken->state, TaskState::kDead);
   EXPECT_EQ(broken->dead_reason, "rejected");
   EXPECT_EQ(broken->attempts.size(), 1u);

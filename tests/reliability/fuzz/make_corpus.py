@@ -391,8 +391,8 @@ def write_texts():
                         "contains": 'payload.plan contains "re"', "not": "!(payload.ok == true)",
                         "null": "payload.gone == null", "wrong": "payload.customer ="}.items():
         write("where", name, where.encode() + b"\n" + payload)
-    write("report_request", "files", b'{"title":"T","files":["/a.xml"],"suite":"s","output":"/tmp/r.html"}')
-    write("report_request", "inline", b'{"inline":["<testsuite/>"],"output":"/tmp"}')
+    write("report_request", "files", b'{"title":"T","files":["a.xml"],"suite":"s","output":"r.html"}')
+    write("report_request", "inline", b'{"inline":["<testsuite/>"]}')
     write("report_request", "options", b'{"folders":["/srv/ci"]}')
     for document in sorted((ROOT / "tests/testdata/junit").iterdir()):
         write("junit", document.name, b"\x07" + document.read_bytes())

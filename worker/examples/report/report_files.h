@@ -3,13 +3,12 @@
 
 // The files that a report is made of and written to. The code of an error says what to do about it: Unavailable when
 // the same call may succeed later (disk full, I/O error, too many open files), FailedPrecondition when it cannot (no
-// such file, no permission, not a regular file, outside the allowed folders).
+// such file, no permission, not a regular file).
 
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -50,14 +49,7 @@ class InputFile {
   uint64_t size_bytes_;
 };
 
-// Puts `content` in the place of the file at `path`, at once and for good: readers see the old file or the new one, and
-// the new one is on disk when this returns OK. Its folder is made when missing. `writer` (a task's id) and `token`
-// (which grows from run to run) name the temporary file beside it; what earlier runs of the same writer left there is
-// removed.
-absl::Status ReplaceFile(const std::string& path, std::string_view content, std::string_view writer, uint64_t token);
-
-// OK when `path`, symbolic links resolved, is one of the folders or lies below one, or when there are none.
-absl::Status CheckAllowed(const std::string& path, const std::vector<std::string>& folders);
+absl::Status WriteNewFile(const std::string& path, std::string_view content);
 
 }  // namespace penstock::report
 

@@ -16,8 +16,8 @@
 #include "worker/examples/report/report_files.h"
 #include "worker/examples/report/report_html.h"
 #include "worker/examples/report/report_model.h"
+#include "worker/examples/report/report_request.h"
 #include "worker/examples/report/report_result.h"
-#include "worker/examples/report/text_decoder.h"
 
 namespace penstock::report {
 namespace {
@@ -31,19 +31,19 @@ constexpr size_t kFilesLogged = 100;    // A task's log is small.
 
 class Generation {
  public:
-  Generation(const ReportOptions& options, const Clock& clock, const ReportRequest& request, Task* task)
-      : options_(options), clock_(clock), request_(request), task_(task), builder_(ReportLimits()) {}
+  Generation(const Clock& clock, const ReportRequest& request, Task* task)
+      : clock_(clock), request_(request), task_(task), builder_(ReportLimits()) {}
 
   // The code of an error says what is wrong: see OutcomeOfError.
   absl::StatusOr<Outcome> Run() {
-    const std::string path = request_.OutputPath();
-    RETURN_IF_ERROR(CheckAllowed(path, options_.folders));
+    const std::optional<std::string> directory = task_->OutputDir();
+    if (!directory) return absl::UnavailableError("the worker provides no output directory; upgrade penstock-worker");
     RETURN_IF_ERROR(ReadDocuments());
     if (!request_.suite.empty() && builder_.totals().tests == 0) {
       return Outcome::Reject("suite", fmt::format("suite: no test case belongs to suite '{}'", request_.suite));
     }
 
-    task_->Progress(kReadingPercent, "writing " + ToUtf8(path));
+    task_->Progress(kReadingPercent, "writing " + request_.output);
     Report report = builder_.Build();
     report.title = request_.title;
     report.suite_filter = request_.suite;
@@ -52,11 +52,11 @@ class Generation {
     report.documents = request_.files.size() + request_.inline_documents.size();
     const std::string page = RenderHtml(report);
     if (task_->cancelled()) return absl::CancelledError("cancelled before the report was written");
-    RETURN_IF_ERROR(ReplaceFile(path, page, task_->id(), task_->fencing_token()));
-    task_->Log(fmt::format("wrote {} ({})", ToUtf8(path), FormatSize(page.size())));
+    RETURN_IF_ERROR(WriteNewFile(*directory + "/" + request_.output, page));
+    task_->Log(fmt::format("wrote {} ({})", request_.output, FormatSize(page.size())));
     task_->Progress(100, fmt::format("{}, {} failed", ShowCount(report.totals.tests, "test", "tests"),
                                      FormatCount(report.totals.broken())));
-    return Outcome::Done(nlohmann::json(Result(report, path)).dump(), "application/json");
+    return Outcome::Done(nlohmann::json(Result(report, request_.output)).dump(), "application/json");
   }
 
  private:
@@ -67,16 +67,19 @@ class Generation {
   };
 
   absl::Status ReadDocuments() {
-    // Every file is opened once before anything is read: a missing one is told at once, and the whole size is known.
-    for (const std::string& path : request_.files) {
-      if (task_->cancelled()) return absl::CancelledError("cancelled while locating the files");
-      RETURN_IF_ERROR(CheckAllowed(path, options_.folders));
-      ASSIGN_OR_RETURN(const InputFile file, InputFile::Open(path));
+    // Every file is downloaded first, so that the total size is known.
+    std::vector<Document> files;
+    for (const std::string& name : request_.files) {
+      if (task_->cancelled()) return absl::CancelledError("cancelled while downloading the files");
+      const std::optional<std::string> path = task_->InputPath(name);
+      if (!path) return absl::UnavailableError("cannot download " + name);
+      ASSIGN_OR_RETURN(const InputFile file, InputFile::Open(*path));
       bytes_in_all_ += file.size_bytes();
+      files.push_back({name, *path, ""});
     }
     for (const std::string& text : request_.inline_documents) bytes_in_all_ += text.size();
 
-    for (const std::string& path : request_.files) RETURN_IF_ERROR(Read({ToUtf8(path), path, ""}));
+    for (const Document& file : files) RETURN_IF_ERROR(Read(file));
     for (size_t i = 0; i < request_.inline_documents.size(); ++i) {
       RETURN_IF_ERROR(Read({fmt::format("inline[{}]", i), "", request_.inline_documents[i]}));
     }
@@ -139,9 +142,9 @@ class Generation {
                     fmt::format("reading {} ({} of {})", document, FormatSize(bytes_read_), FormatSize(bytes_in_all_)));
   }
 
-  static ReportResult Result(const Report& report, const std::string& path) {
+  static ReportResult Result(const Report& report, const std::string& file) {
     const Totals& totals = report.totals;
-    return {.path = PathText(path),
+    return {.file = file,
             .title = report.title,
             .tests = totals.tests,
             .passed = totals.passed,
@@ -156,7 +159,6 @@ class Generation {
             .warnings = report.warnings};
   }
 
-  const ReportOptions& options_;
   const Clock& clock_;
   const ReportRequest& request_;
   Task* const task_;
@@ -183,10 +185,19 @@ Outcome OutcomeOfError(const absl::Status& error) {
 
 }  // namespace
 
-Outcome GenerateReport(const ReportOptions& options, const Clock& clock, Task& task) {
-  const absl::StatusOr<ReportRequest> request = ParseReportRequest(task.payload());
+Outcome GenerateReport(const Clock& clock, Task& task) {
+  absl::StatusOr<ReportRequest> request = ParseReportRequest(task.payload());
   if (!request.ok()) return Outcome::Reject("payload", std::string(ToStd(request.status().message())));
-  const absl::StatusOr<Outcome> outcome = Generation(options, clock, *request, &task).Run();
+  const std::vector<std::string> inputs = task.files();
+  for (const std::string& name : request->files) {
+    if (std::find(inputs.begin(), inputs.end(), name) != inputs.end()) continue;
+    return Outcome::Reject("file", fmt::format("files: the task has no input file '{}'", name));
+  }
+  if (request->files.empty()) request->files = inputs;
+  if (request->files.empty() && request->inline_documents.empty()) {
+    return Outcome::Reject("file", "the task has no JUnit XML file; add one with penstock enqueue --attach PATH");
+  }
+  const absl::StatusOr<Outcome> outcome = Generation(clock, *request, &task).Run();
   return outcome.ok() ? *outcome : OutcomeOfError(outcome.status());
 }
 

@@ -1,8 +1,6 @@
 // penstock-report.so: the report handler as a plug-in.
 
-#include <utility>
-
-#include "absl/status/statusor.h"
+#include "absl/status/status.h"
 #include "common/clock.h"
 #include "common/text.h"
 #include "common/version.h"
@@ -14,11 +12,9 @@ namespace penstock::report {
 namespace {
 
 void Register(plugin::Registry& registry) {
-  absl::StatusOr<ReportOptions> options = ParseReportOptions(registry.options_json());
-  if (!options.ok()) return registry.Fail(ToStd(options.status().message()));
-  registry.Handle("report.generate", [options = *std::move(options)](plugin::Task& task) {
-    return GenerateReport(options, SystemClock(), task);
-  });
+  const absl::Status options = CheckReportOptions(registry.options_json());
+  if (!options.ok()) return registry.Fail(ToStd(options.message()));
+  registry.Handle("report.generate", [](plugin::Task& task) { return GenerateReport(SystemClock(), task); });
 }
 
 }  // namespace

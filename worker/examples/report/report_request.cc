@@ -1,17 +1,12 @@
 #include "worker/examples/report/report_request.h"
 
 #include <algorithm>
-#include <cctype>
 #include <cstdint>
 #include <initializer_list>
 #include <nlohmann/json.hpp>
-#include <optional>
 #include <utility>
 
-#include "common/crc32c.h"
-#include "common/percent_encoding.h"
 #include "common/status.h"
-#include "common/utf8.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 #include "worker/examples/report/html_text.h"
@@ -80,45 +75,20 @@ absl::Status ReadTexts(const Json& json, const char* field, size_t count_max, st
   });
 }
 
-constexpr std::string_view kFileUrl = "file://";
+constexpr size_t kFileNameBytesMax = 255;
 
-// The path that a file URL names; nothing when it is not written as it should be.
-std::optional<std::string> PathOfUrl(std::string_view url) {
-  if (!HasValidPercentEscapes(url)) return std::nullopt;
-  return PercentDecode(url.substr(kFileUrl.size()));
-}
-
-// Checks a path, and makes one of a URL.
-absl::Status ReadPath(std::string_view field, std::string* path) {
-  constexpr size_t kPathBytesMax = 4095;
-  if (path->starts_with(kFileUrl)) {
-    std::optional<std::string> named = PathOfUrl(*path);
-    if (!named.has_value())
-      return Wrong(field, "is a URL with invalid percent-encoding: % must be followed by two hexadecimal digits");
-    *path = *std::move(named);
-  }
-  if (path->empty() || path->front() != '/') {
-    return Wrong(field, fmt::format("must be an absolute path, not '{}'", *path));
-  }
-  if (path->size() > kPathBytesMax) return Wrong(field, fmt::format("must be at most {} bytes", kPathBytesMax));
-  if (path->find('\0') != std::string::npos) return Wrong(field, "must not contain a NUL byte");
-  return absl::OkStatus();
-}
-
-absl::Status ReadPaths(std::string_view field, std::vector<std::string>* paths) {
-  for (size_t i = 0; i < paths->size(); ++i) {
-    RETURN_IF_ERROR(ReadPath(fmt::format("{}[{}]", field, i), &(*paths)[i]));
-  }
-  return absl::OkStatus();
+bool IsFileName(std::string_view name) {
+  const auto is_forbidden = [](unsigned char c) { return c < 0x20 || c == 0x7F || c == '/' || c == '\\'; };
+  return !name.empty() && name.size() <= kFileNameBytesMax && name != "." && name != ".." &&
+         std::none_of(name.begin(), name.end(), is_forbidden);
 }
 
 absl::Status ReadLinks(const Json& json, std::vector<ReportLink>* links) {
-  constexpr size_t kNameBytesMax = 255;
   const auto read = [&](const std::string& name, const Json& element) -> absl::Status {
     RETURN_IF_ERROR(CheckObject(name, element, {"title", "page"}));
     ReportLink link;
     RETURN_IF_ERROR(Annotate(ReadText(element, "title", ReportRequest::kTitleBytesMax, &link.title), name));
-    RETURN_IF_ERROR(Annotate(ReadText(element, "page", kNameBytesMax, &link.page), name));
+    RETURN_IF_ERROR(Annotate(ReadText(element, "page", kFileNameBytesMax, &link.page), name));
     if (link.page.empty() || link.page.find('/') != std::string::npos) {
       return Wrong(name, "page: must be the name of a file in the report's directory");
     }
@@ -129,63 +99,33 @@ absl::Status ReadLinks(const Json& json, std::vector<ReportLink>* links) {
   return ReadList(json, "links", "a list", ReportRequest::kDocumentsMax, read);
 }
 
-// A file's name made of a title: letters and digits stay, spaces become dashes. When more than that is lost, a checksum
-// keeps the names of two titles apart.
-std::string FileNameOf(std::string_view title) {
-  constexpr size_t kNameBytesMax = 100;
-  std::string name;
-  bool exact = title.size() <= kNameBytesMax;
-  for (const char c : title.substr(0, kNameBytesMax)) {
-    if (std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '_' || (c == '.' && !name.empty())) {
-      name += c;
-      continue;
-    }
-    exact = exact && (c == ' ' || c == '-');
-    if (!name.empty() && name.back() != '-') name += '-';
-  }
-  while (!name.empty() && (name.back() == '-' || name.back() == '.')) name.pop_back();
-  if (name.empty()) name = "report";
-  if (!exact) name += fmt::format("-{:08x}", Crc32c(title));
-  return name + ".html";
-}
-
 }  // namespace
 
-std::string ReportRequest::OutputPath() const {
-  if (output.ends_with(".html") || output.ends_with(".htm")) return output;
-  return output + (output.back() == '/' ? "" : "/") + FileNameOf(title);
-}
-
-std::string PathText(std::string_view path) {
-  return IsUtf8(path) ? std::string(path) : std::string(kFileUrl) + EscapeUrl(path);
-}
-
 absl::StatusOr<ReportRequest> ParseReportRequest(std::string_view text) {
-  ASSIGN_OR_RETURN(const Json json,
-                   ParseObject("payload", text, {"title", "files", "inline", "suite", "output", "links"}));
+  ASSIGN_OR_RETURN(const Json json, ParseObject("payload", text.empty() ? "{}" : text,
+                                                {"title", "files", "inline", "suite", "output", "links"}));
   ReportRequest request;
   RETURN_IF_ERROR(ReadText(json, "title", ReportRequest::kTitleBytesMax, &request.title));
   RETURN_IF_ERROR(ReadText(json, "suite", ReportRequest::kSuiteBytesMax, &request.suite));
   RETURN_IF_ERROR(ReadText(json, "output", SIZE_MAX, &request.output));
   RETURN_IF_ERROR(ReadTexts(json, "files", ReportRequest::kDocumentsMax, &request.files));
   RETURN_IF_ERROR(ReadTexts(json, "inline", ReportRequest::kDocumentsMax, &request.inline_documents));
-  RETURN_IF_ERROR(ReadPaths("files", &request.files));
-  if (request.files.empty() && request.inline_documents.empty()) {
-    return Wrong("files", "specify at least one JUnit XML file, or provide one in inline");
+  for (size_t i = 0; i < request.files.size(); ++i) {
+    if (IsFileName(request.files[i])) continue;
+    return Wrong(fmt::format("files[{}]", i),
+                 "must be the name of an input file, not a path; omit files, and use penstock enqueue --attach PATH");
   }
-  if (request.output.empty()) return Wrong("output", "is required: the directory or the .html file to write");
-  RETURN_IF_ERROR(ReadPath("output", &request.output));
+  if (!IsFileName(request.output)) {
+    return Wrong("output", "must be a file name, not a path; omit it, and use penstock task download TASK report.html");
+  }
   RETURN_IF_ERROR(ReadLinks(json, &request.links));
   if (request.title.empty()) request.title = request.suite.empty() ? "Test report" : request.suite;
   return request;
 }
 
-absl::StatusOr<ReportOptions> ParseReportOptions(std::string_view text) {
-  ASSIGN_OR_RETURN(const Json json, ParseObject("options", text, {"folders"}));
-  ReportOptions options;
-  RETURN_IF_ERROR(ReadTexts(json, "folders", 1'000, &options.folders));
-  RETURN_IF_ERROR(ReadPaths("folders", &options.folders));
-  return options;
+absl::Status CheckReportOptions(std::string_view text) {
+  if (Json::parse(text, nullptr, /*allow_exceptions=*/false).empty()) return absl::OkStatus();
+  return Wrong("options", "remove them; the report plug-in has none, and reads and writes only task files");
 }
 
 }  // namespace penstock::report

@@ -11,7 +11,8 @@ namespace penstock::report {
 
 // The result of report.generate, shared by the plugin and its producers.
 struct ReportResult {
-  std::string path, title;
+  std::string file;  // the name of the output file
+  std::string title;
   uint64_t tests = 0, passed = 0, failures = 0, errors = 0, skipped = 0, suites = 0;
   double seconds = 0;                 // the sum over all test cases
   nlohmann::json pass_rate;           // excludes skipped tests; null if no test ran
@@ -19,7 +20,7 @@ struct ReportResult {
   uint64_t expected_failures = 0;     // included in `skipped`
   std::vector<std::string> warnings;  // for example, a suite counts a failure but lists no test
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ReportResult, path, title, tests, passed, failures, errors, skipped, suites, seconds,
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ReportResult, file, title, tests, passed, failures, errors, skipped, suites, seconds,
                                    pass_rate, flaky, expected_failures, warnings)
 
 }  // namespace penstock::report

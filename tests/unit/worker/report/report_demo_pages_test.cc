@@ -4,15 +4,13 @@
 
 #include <set>
 
-#include "worker/examples/report/report_request.h"
-
 namespace {
 
 // "title name, ..." without the page of the whole run.
 std::string Pages(const std::vector<std::string>& files) {
   std::string text;
   for (const ReportPage& page : PagesOf(files)) {
-    if (page.files.size() == 1 && page.title != "The whole run") text += page.title + " " + page.name + ", ";
+    if (!page.input.empty()) text += page.title + " " + page.name + ", ";
   }
   return text;
 }
@@ -34,20 +32,15 @@ TEST(ReportDemoPagesTest, EachPageHasANameOfItsOwn) {
   EXPECT_EQ(pages[0].name, "The-whole-run-2.html");
   EXPECT_EQ(pages[1].name, "report.html");
   EXPECT_EQ(pages[2].name, "The-whole-run.html");
-  EXPECT_EQ(pages[2].files.size(), 2u);
+  EXPECT_EQ(pages[0].input, "The-whole-run-2.xml");
 }
 
-TEST(ReportDemoPagesTest, NamesThatAreNoUtf8AreTitlesAndPaths) {
+TEST(ReportDemoPagesTest, NamesThatAreNoUtf8AreTitles) {
   const std::string file =
       "/ci/gr\xF6\xDF"
       "e 100%.xml";
   EXPECT_EQ(Pages({file}), "größe 100% gr-e-100.html, ");
-  EXPECT_EQ(PathText(file), "file:///ci/gr%F6%DFe%20100%25.xml");
-  EXPECT_EQ(PathText("/ci/größe 100%.xml"), "/ci/größe 100%.xml");
-  const auto request =
-      penstock::report::ParseReportRequest("{\"files\":[\"" + PathText(file) + "\"],\"output\":\"/o\"}");
-  ASSERT_TRUE(request.ok()) << request.status();
-  EXPECT_EQ(request->files[0], file);
+  EXPECT_EQ(PagesOf({file})[0].input, "gr-e-100.xml");
 }
 
 TEST(ReportDemoPagesTest, LongTitlesKeepTheirEnd) {
