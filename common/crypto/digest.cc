@@ -72,6 +72,22 @@ std::string HexMd5(std::string_view data) {
   return absl::BytesToHexString({reinterpret_cast<const char*>(digest), sizeof(digest)});
 }
 
+Sha256Stream::Sha256Stream()
+    : context_(EVP_MD_CTX_new(), [](void* context) { EVP_MD_CTX_free(static_cast<EVP_MD_CTX*>(context)); }) {
+  Require(context_ != nullptr &&
+          EVP_DigestInit_ex(static_cast<EVP_MD_CTX*>(context_.get()), EVP_sha256(), nullptr) == 1);
+}
+
+void Sha256Stream::Update(std::string_view data) {
+  Require(EVP_DigestUpdate(static_cast<EVP_MD_CTX*>(context_.get()), BytesOf(data), data.size()) == 1);
+}
+
+std::string Sha256Stream::FinishHex() {
+  std::string digest(kSha256Bytes, '\0');
+  Require(EVP_DigestFinal_ex(static_cast<EVP_MD_CTX*>(context_.get()), BufferOf(&digest), nullptr) == 1);
+  return absl::BytesToHexString(digest);
+}
+
 bool ConstantTimeEquals(std::string_view a, std::string_view b) {
   return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
 }

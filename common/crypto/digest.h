@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <initializer_list>
+#include <memory>
 #include <string>
 #include <string_view>
 
@@ -19,6 +20,19 @@ std::string HmacSha256(std::string_view key, std::initializer_list<std::string_v
 // These return lowercase hexadecimal digits.
 std::string HexSha256(std::string_view data);
 std::string HexMd5(std::string_view data);
+
+// The SHA-256 of data that arrives in parts.
+class Sha256Stream {
+ public:
+  Sha256Stream();
+
+  void Update(std::string_view data);
+  // Returns lowercase hexadecimal digits. It must be the last call.
+  std::string FinishHex();
+
+ private:
+  std::unique_ptr<void, void (*)(void*)> context_;
+};
 
 // Compares signatures in a time that depends only on their lengths.
 bool ConstantTimeEquals(std::string_view a, std::string_view b);
