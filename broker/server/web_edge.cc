@@ -55,7 +55,8 @@ absl::StatusOr<std::unique_ptr<WebEdge>> WebEdge::Open(const BrokerOptions& opti
 void WebEdge::Serve(Api& api, std::function<Health()> health) {
   site_ = std::make_unique<WebSite>(api, options_.web, url_, options_.grpc.receive_message_bytes_max, connections_max_,
                                     std::move(health));
-  server_->Serve([this](const std::shared_ptr<Exchange>& exchange) { site_->Handle(exchange); });
+  server_->Serve([this](const std::shared_ptr<Exchange>& exchange) { site_->Handle(exchange); },
+                 [this](const HttpRequest& head) { return site_->StreamsBody(head); });
 }
 
 }  // namespace penstock::broker

@@ -8,12 +8,14 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/strip.h"
 #include "broker/api/access/guard.h"
+#include "broker/api/files/links.h"
 #include "broker/api/tasks/result_links.h"
 #include "broker/web/header_fields.h"
 #include "broker/web/untyped_binary.h"
 #include "common/protobuf_compat.h"
 #include "common/status.h"
 #include "common/text.h"
+#include "penstock/v1/file_service.pb.h"
 #include "penstock/v1/output_service.pb.h"
 
 namespace penstock::broker {
@@ -24,7 +26,7 @@ using google::protobuf::Message;
 bool HasWebUrl(const Method& method) {
   const auto* type = method.response->GetDescriptor();
   return type == v1::CreateResultLinkResponse::descriptor() || type == v1::CreateStreamLinkResponse::descriptor() ||
-         type == v1::GetStatusResponse::descriptor();
+         type == v1::CreateFileLinkResponse::descriptor() || type == v1::GetStatusResponse::descriptor();
 }
 
 // Applied here rather than in the handler, which may run on another broker.
@@ -36,6 +38,8 @@ void ReplaceWebUrl(const std::string& url, Message* response) {
     replace(kResultLink, result->mutable_url());
   } else if (auto* stream = MessageAs<v1::CreateStreamLinkResponse>(response)) {
     replace(kStreamLink, stream->mutable_url());
+  } else if (auto* file = MessageAs<v1::CreateFileLinkResponse>(response)) {
+    replace(kFileLink, file->mutable_url());
   } else if (auto* status = MessageAs<v1::GetStatusResponse>(response)) {
     status->mutable_broker()->set_web_url(url);
   }

@@ -54,6 +54,40 @@ constexpr char kOpenApiFrame[] = R"({
     "responses": {
       "200": {"description": "The result.", "content": {"*/*": {"schema": {"type": "string", "format": "binary"}}}},
       "202": {"description": "The task is not finished."},
+      "409": {"description": "The task is dead or cancelled."}}}},
+  "/files": {"post": {
+    "operationId": "PostFile", "tags": ["FileService"],
+    "description": "Upload the request body as a file. List the response in the files of an enqueue request.",
+    "parameters": [
+      {"name": "queue", "in": "query", "required": true, "schema": {"type": "string"}},
+      {"name": "name", "in": "query", "required": true, "schema": {"type": "string"}},
+      {"name": "taskId", "in": "query", "description": "For a handler's output.", "schema": {"type": "string"}},
+      {"name": "fencingToken", "in": "query", "description": "With taskId.", "schema": {"type": "string", "format": "int64"}}],
+    "requestBody": {"required": true,
+                    "content": {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}},
+    "responses": {
+      "200": {"description": "The stored file.",
+              "content": {"application/json": {"schema": {"$ref": "#/components/schemas/TaskFile"}}}},
+      "413": {"description": "The file exceeds limits.file."},
+      "default": {"description": "An error.",
+                  "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Error"}}}}}}},
+  "/tasks/{taskId}/files/{name}": {"get": {
+    "operationId": "GetFile", "tags": ["FileService"],
+    "description": "Download a task's output file with this name, or else its input file.",
+    "parameters": [
+      {"name": "taskId", "in": "path", "required": true, "schema": {"type": "string"}},
+      {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}},
+      {"name": "input", "in": "query", "description": "Ignore outputs.", "schema": {"type": "boolean"}},
+      {"name": "wait", "in": "query", "schema": {"type": "string"}, "example": "30s"},
+      {"name": "fencingToken", "in": "query", "description": "For the worker that holds the lease.",
+       "schema": {"type": "string", "format": "int64"}},
+      {"name": "Range", "in": "header", "schema": {"type": "string"}, "example": "bytes=0-1023"}],
+    "responses": {
+      "200": {"description": "The file.", "content": {"*/*": {"schema": {"type": "string", "format": "binary"}}}},
+      "202": {"description": "The task is not finished."},
+      "206": {"description": "The requested byte range.",
+              "content": {"*/*": {"schema": {"type": "string", "format": "binary"}}}},
+      "404": {"description": "The task or the file does not exist."},
       "409": {"description": "The task is dead or cancelled."}}}}}
 })";
 

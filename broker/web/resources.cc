@@ -45,29 +45,31 @@ ByteRange ParseRange(std::string_view header, size_t size) {
   return range.begin < size ? range : ByteRange{ByteRange::Kind::kOutside};
 }
 
-void AnswerResource(Exchange& exchange, std::string bytes) {
+SelectedBytes SelectBytes(Exchange& exchange, const std::string& tag, size_t size) {
   const HttpRequest& request = exchange.request;
-  const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
-  const std::string tag = fmt::format("\"{:016x}{:016x}\"", hash.high64, hash.low64);
   exchange.SetHeader("ETag", tag);
   exchange.SetHeader("Accept-Ranges", "bytes");
   // The library sends no body with 304, but says how long it is.
   const std::string_view known = request.Header("if-none-match");
-  if (known == "*" || known.find(tag) != std::string_view::npos) return exchange.Answer(304, std::move(bytes));
+  if (known == "*" || known.find(tag) != std::string_view::npos) return {304, 0, size};
   const std::string_view only_of = request.Header("if-range");
-  const ByteRange range =
-      only_of.empty() || only_of == tag ? ParseRange(request.Header("range"), bytes.size()) : ByteRange();
-  switch (range.kind) {
-    case ByteRange::Kind::kWhole:
-      return exchange.Answer(200, std::move(bytes));
-    case ByteRange::Kind::kPart:
-      exchange.SetHeader("Content-Range", fmt::format("bytes {}-{}/{}", range.begin, range.end - 1, bytes.size()));
-      return exchange.Answer(206, bytes.substr(range.begin, range.end - range.begin));
-    case ByteRange::Kind::kOutside:
-      exchange.SetHeader("Content-Range", fmt::format("bytes */{}", bytes.size()));
-      exchange.SetHeader("Cache-Control", "no-store");
-      return exchange.Answer(416, "");
+  const ByteRange range = only_of.empty() || only_of == tag ? ParseRange(request.Header("range"), size) : ByteRange();
+  if (range.kind == ByteRange::Kind::kWhole) return {200, 0, size};
+  if (range.kind == ByteRange::Kind::kPart) {
+    exchange.SetHeader("Content-Range", fmt::format("bytes {}-{}/{}", range.begin, range.end - 1, size));
+    return {206, range.begin, range.end};
   }
+  exchange.SetHeader("Content-Range", fmt::format("bytes */{}", size));
+  exchange.SetHeader("Cache-Control", "no-store");
+  return {416, 0, 0};
+}
+
+void AnswerResource(Exchange& exchange, std::string bytes) {
+  const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
+  const std::string tag = fmt::format("\"{:016x}{:016x}\"", hash.high64, hash.low64);
+  const SelectedBytes selected = SelectBytes(exchange, tag, bytes.size());
+  const size_t size = selected.end - selected.begin;
+  exchange.Answer(selected.status, size == bytes.size() ? std::move(bytes) : bytes.substr(selected.begin, size));
 }
 
 bool IsRead(Exchange& exchange) {

@@ -1,6 +1,7 @@
 #include "broker/web/routes.h"
 
 #include "absl/strings/strip.h"
+#include "broker/api/files/links.h"
 #include "broker/api/tasks/result_links.h"
 #include "broker/api/workflows/callback_urls.h"
 #include "broker/web/dashboard.h"
@@ -27,6 +28,14 @@ RouteMatch MatchUnprefixed(std::string_view path) {
   }
   if (path.starts_with(workflows::kCallbacksPath)) {
     return {Endpoint::kCallback, "callback", path.substr(workflows::kCallbacksPath.size())};
+  }
+  if (path == "files") return {Endpoint::kUpload, "upload"};
+  if (path.starts_with(kFileLink.path)) return {Endpoint::kSignedFile, "file_link", path.substr(kFileLink.path.size())};
+  // This comes first, because a file may be named "result" or "stream".
+  if (absl::string_view rest = ToAbsl(path); absl::ConsumePrefix(&rest, "tasks/")) {
+    const absl::string_view id = rest.substr(0, rest.find('/'));
+    rest.remove_prefix(id.size());
+    if (!id.empty() && absl::ConsumePrefix(&rest, "/files/")) return {Endpoint::kFile, "file", ToStd(id), ToStd(rest)};
   }
   if (path == "tasks/result") return {Endpoint::kResult, "result"};
   if (absl::string_view id = ToAbsl(path); absl::ConsumePrefix(&id, "tasks/") && absl::ConsumeSuffix(&id, "/result")) {

@@ -13,6 +13,9 @@ enum class Endpoint {
   kLink,
   kStream,
   kSignedStream,
+  kUpload,
+  kFile,
+  kSignedFile,
   kCallback,
   kSession,
   kSso,
@@ -25,6 +28,7 @@ struct RouteMatch {
   Endpoint endpoint = Endpoint::kOther;
   std::string_view label = "other";  // for metrics
   std::string_view argument = {};  // the method's path, task ID, link, probe, issuer or file name; points into the path
+  std::string_view task_file = {};  // with kFile: the name
 };
 
 // Matches with and without `prefix`, because a proxy may strip it. The prefix may itself look like a route ("/tasks").

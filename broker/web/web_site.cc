@@ -4,6 +4,7 @@
 
 #include "broker/web/callbacks.h"
 #include "broker/web/connect_api.h"
+#include "broker/web/files/downloads.h"
 #include "broker/web/openapi.h"
 #include "broker/web/resources.h"
 #include "broker/web/results.h"
@@ -41,6 +42,7 @@ WebSite::WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t 
       provider_sign_in_(api, origins_, callers_, sign_in_, options.url.empty() ? "" : url.ToString()),
       connect_(message_bytes_max, [this](const HttpRequest& request) { return Authenticate(request); }),
       event_streams_(api, connections_max),
+      uploads_(api),
       dashboard_(options),
       health_(std::move(health)) {
   AddApiMethods(api, callers_, &connect_);
@@ -64,10 +66,16 @@ absl::Status WebSite::CheckHost(const HttpRequest& request, Endpoint endpoint) c
   absl::Status status = origins_.CheckHost(request);
   if (status.ok() || !api_.gate.controlled()) return status;
   const bool needs_token =
-      (endpoint == Endpoint::kApi || endpoint == Endpoint::kResult || endpoint == Endpoint::kStream) &&
+      (endpoint == Endpoint::kApi || endpoint == Endpoint::kResult || endpoint == Endpoint::kStream ||
+       endpoint == Endpoint::kUpload || endpoint == Endpoint::kFile) &&
       request.method != "OPTIONS";
   // A request with a token is authenticated by that token alone.
   return needs_token && callers_.Identify(request).credentials.token_hash.empty() ? status : absl::OkStatus();
+}
+
+bool WebSite::StreamsBody(const HttpRequest& head) const {
+  return head.path.ends_with("/files") && head.method == "POST" &&
+         web::MatchRoute(head.path, prefix_).endpoint == Endpoint::kUpload;
 }
 
 void WebSite::Handle(const std::shared_ptr<Exchange>& exchange) {
@@ -80,7 +88,8 @@ void WebSite::Handle(const std::shared_ptr<Exchange>& exchange) {
   if (const absl::Status status = CheckHost(request, match.endpoint); !status.ok()) {
     return RejectRequest(*exchange, "host_rejected", status);
   }
-  if (!prefix_.empty() && request.path == prefix_ && match.endpoint == Endpoint::kOther) {
+  if (!prefix_.empty() && request.path == prefix_ &&
+      (match.endpoint == Endpoint::kOther || (match.endpoint == Endpoint::kUpload && request.method == "GET"))) {
     // The page names its files from its own folder.
     exchange->SetHeader("Location", prefix_ + "/");
     return exchange->Answer(307, "");
@@ -90,13 +99,19 @@ void WebSite::Handle(const std::shared_ptr<Exchange>& exchange) {
     exchange->SetHeader("Access-Control-Allow-Origin", "*");
     return ServeLink(api_, match.argument, exchange);
   }
+  if (match.endpoint == Endpoint::kSignedFile) {
+    exchange->SetHeader("Access-Control-Allow-Origin", "*");
+    exchange->SetHeader("Access-Control-Expose-Headers", "*");
+    return web::files::ServeFileLink(api_, match.argument, exchange);
+  }
   if (match.endpoint == Endpoint::kSignedStream) return event_streams_.ServeLink(match.argument, exchange);
   exchange->SetHeader("Cross-Origin-Resource-Policy", "same-origin");
   exchange->SetHeader("X-Frame-Options", "DENY");
   if (match.endpoint == Endpoint::kSsoRedirect) return web::sso::RedirectToDashboard(match.argument, *exchange);
   // The dashboard's files load from any origin, so that the page can explain why its calls are rejected.
   if (match.endpoint != Endpoint::kDashboard) {
-    const absl::Status status = origins_.CheckOrigin(request, /*navigable=*/match.endpoint != Endpoint::kApi);
+    const bool navigable = match.endpoint != Endpoint::kApi && match.endpoint != Endpoint::kUpload;
+    const absl::Status status = origins_.CheckOrigin(request, navigable);
     if (!status.ok()) return RejectRequest(*exchange, "origin_rejected", status);
   }
   if (origins_.IsInvited(request)) Invite(*exchange);
@@ -133,6 +148,10 @@ void WebSite::Serve(const web::RouteMatch& match, const std::shared_ptr<Exchange
   }
   if (match.endpoint == Endpoint::kStream) {
     return event_streams_.ServeTask(match.argument, callers_.Identify(exchange->request), exchange);
+  }
+  if (match.endpoint == Endpoint::kUpload) return uploads_.Serve(callers_.Identify(exchange->request), exchange);
+  if (match.endpoint == Endpoint::kFile) {
+    return web::files::ServeFile(api_, match.argument, match.task_file, callers_.Identify(exchange->request), exchange);
   }
   if (match.endpoint == Endpoint::kCallback) {
     return web::ServeCallback(api_, match.argument, callers_.Identify(exchange->request), exchange);

@@ -11,6 +11,7 @@
 #include "broker/web/callers.h"
 #include "broker/web/connect.h"
 #include "broker/web/dashboard.h"
+#include "broker/web/files/uploads.h"
 #include "broker/web/origin_guard.h"
 #include "broker/web/output/event_streams.h"
 #include "broker/web/routes.h"
@@ -25,6 +26,8 @@ namespace penstock::broker {
 //   /openapi.json                 its description
 //   /tasks/ID/result, /links/...  results
 //   /tasks/ID/stream, /streams/   output streams
+//   /files                        uploads
+//   /tasks/ID/files/, /downloads/ files
 //   /callbacks/...                outcomes of pushed tasks
 //   /session                      sign-in and sign-out of browsers
 //   /oidc-..., /oidc/...          sign-in through an OpenID Connect provider
@@ -36,6 +39,8 @@ class WebSite {
   WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t message_bytes_max, size_t connections_max,
           std::function<Health()> health);
 
+  // See WebServer::Serve.
+  bool StreamsBody(const HttpRequest& head) const;
   void Handle(const std::shared_ptr<Exchange>& exchange);
   // Call it after the web server has stopped.
   void Stop() { provider_sign_in_.Stop(); }
@@ -54,6 +59,7 @@ class WebSite {
   web::sso::ProviderSignIn provider_sign_in_;
   ConnectHandler connect_;
   web::EventStreams event_streams_;
+  const web::files::Uploads uploads_;
   Dashboard dashboard_;
   const std::function<Health()> health_;
   std::string openapi_;  // once it was asked for

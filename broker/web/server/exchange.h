@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_WEB_SERVER_EXCHANGE_H_
 #define PENSTOCK_BROKER_WEB_SERVER_EXCHANGE_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -49,6 +50,14 @@ struct HttpRequest {
   bool IsFromDashboard() const { return Header("penstock-client") == "dashboard"; }
 };
 
+// Receives a streamed request body.
+struct BodyReader {
+  // Takes the next bytes. False pauses the body until Exchange::ResumeBody; a few more bytes may still arrive.
+  std::function<bool(std::string_view bytes)> on_bytes = nullptr;
+  // Called once, unless the response comes first. False: the caller has left before the end of the body.
+  std::function<void(bool complete)> on_end = nullptr;
+};
+
 // One request and its answer. Except where noted it is used by the web server's thread alone, which must never wait.
 // What is said after the answer, or to a caller that is gone, is dropped.
 class Exchange {
@@ -69,7 +78,14 @@ class Exchange {
   // so unlike OnGone it does not lag when the server's thread is busy.
   virtual bool HasDisconnected() const = 0;
 
+  // Starts a streamed body (see WebServer::Serve), and permits "100 Continue". Until the body has ended, respond only
+  // with Answer, which then closes the connection, and do not call OnGone.
+  virtual void ReadBody(BodyReader reader) = 0;
+  virtual void ResumeBody() = 0;
+
   virtual void Answer(int status, std::string body) = 0;
+  // Before the first Write: sets the status and Content-Length. A shorter response closes the connection.
+  virtual void SetStreamHead(int status, uint64_t length) = 0;
   // An answer of status 200 in parts, each when the one before it is `written`; false: the caller is gone.
   virtual void Write(std::string part, std::function<void(bool ok)> written) = 0;
   virtual void WriteLast(std::string part) = 0;

@@ -17,12 +17,14 @@
 #include "common/mutex.h"
 #include "common/peer.h"
 #include "common/text.h"
+#include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
 
 constexpr size_t kSmallBodyBytes = 64 << 10;
 constexpr size_t kStreamPartBytes = 16 << 10;
+constexpr size_t kDownloadPartBytes = 64 << 10;
 // A body that is too large is read to its end if it is no more than so many times the limit: many clients do not look
 // at an answer before they have sent all.
 constexpr size_t kDiscardedTimes = 4;
@@ -57,6 +59,8 @@ bool NextTlsRecordIsAlert(int socket) {
 class WebConnection::Current final : public Exchange {
  public:
   enum class Stage { kReading, kHandled, kAnswered, kStreaming, kStreamEnded };
+  // Of a streamed request body.
+  enum class BodyStage { kNone, kNotBegun, kArriving };
 
   explicit Current(WebConnection* its_connection)
       : connection(its_connection), loop_(connection->port_.loop), socket_(connection->fd_) {}
@@ -89,6 +93,17 @@ class WebConnection::Current final : public Exchange {
     return socket_ < 0 || poll(&watched, 1, 0) > 0 || (request.tls && NextTlsRecordIsAlert(socket_));
   }
 
+  void ReadBody(BodyReader its_reader) override {
+    if (connection == nullptr) return Soon([on_end = std::move(its_reader.on_end)] { on_end(false); });
+    reader = std::move(its_reader);
+    connection->Resume();
+  }
+  void ResumeBody() override {
+    if (connection == nullptr || body_stage != BodyStage::kArriving || !connection->suspended_) return;
+    connection->Allow(connection->port_.options.body_time_max);
+    connection->Resume();
+  }
+
   void Answer(int its_status, std::string body) override {
     if (connection == nullptr || stage != Stage::kHandled) return;
     stage = Stage::kAnswered;
@@ -100,7 +115,12 @@ class WebConnection::Current final : public Exchange {
       out = "too many large responses are in flight; retry later\n";
     }
     connection->Allow(connection->port_.options.idle_time_max);
+    if (body_stage == BodyStage::kArriving) connection->SendAnswerDuringBody();
     connection->Resume();
+  }
+  void SetStreamHead(int its_status, uint64_t length) override {
+    status = its_status;
+    stream_length = length;
   }
   void Write(std::string part, std::function<void(bool ok)> its_written) override {
     if (Append(part, Stage::kStreaming)) {
@@ -124,6 +144,11 @@ class WebConnection::Current final : public Exchange {
     loop_->Unwatch(std::exchange(connection, nullptr)->fd_);
     for (const EventLoop::Timer& timer : timers_) loop_->Cancel(timer);
     TellWritten(false);
+    if (reader.on_end != nullptr) {
+      Soon([left = std::exchange(reader, {}), unanswered = stage == Stage::kHandled] {
+        if (unanswered) left.on_end(false);
+      });
+    }
     for (const std::function<void()>& gone : std::exchange(gone_, {})) {
       if (!answered) Soon(gone);
     }
@@ -135,7 +160,10 @@ class WebConnection::Current final : public Exchange {
   WebConnection* connection;  // null: the exchange is over
   Stage stage = Stage::kReading;
   size_t body_bytes = 0;  // that have come, kept or not
+  BodyStage body_stage = BodyStage::kNone;
+  BodyReader reader;
   int status = MHD_HTTP_OK;
+  uint64_t stream_length = MHD_SIZE_UNKNOWN;
   std::string out;  // that the library has not taken yet, from `taken` on
   size_t taken = 0;
   std::function<void(bool ok)> written;
@@ -250,6 +278,13 @@ bool WebConnection::OnHead(std::string_view method, std::string_view path) {
   request.peer = peer_;
   request.tls = credentials_ != nullptr;
   if (request.tls) request.certificate_names = WebTls::NamesOfClient(TlsSessionOf(connection_));
+  if (port_.streams_body != nullptr && port_.streams_body(request)) {
+    current_->stage = Current::Stage::kHandled;
+    current_->body_stage = Current::BodyStage::kNotBegun;
+    deadline_ = absl::InfiniteDuration();
+    port_.handler(current_);
+    return BeginStreamedBody();
+  }
   Allow(port_.options.body_time_max);
   uint64_t length = 0;
   const size_t limit = port_.options.body_bytes_max;
@@ -262,7 +297,37 @@ bool WebConnection::OnHead(std::string_view method, std::string_view path) {
   return current_->stage != Current::Stage::kHandled && SendAnswer();
 }
 
+// The library sends "100 Continue" unless the connection is suspended or has a response.
+bool WebConnection::BeginStreamedBody() {
+  if (cut_) return false;
+  const bool answered = current_->stage == Current::Stage::kAnswered;
+  if (answered && !current_->request.Header("expect").empty()) return SendAnswer();
+  if (!answered && current_->reader.on_bytes == nullptr) {
+    Suspend();
+    return true;
+  }
+  current_->body_stage = Current::BodyStage::kArriving;
+  answered ? SendAnswerDuringBody() : Allow(port_.options.body_time_max);
+  return !cut_;
+}
+
+bool WebConnection::OnStreamedBody(std::string_view part) {
+  if (cut_) return false;
+  if (current_->stage == Current::Stage::kAnswered) return true;
+  const bool wants_more = current_->reader.on_bytes(part);
+  // The library delivers all chunks in its buffer, even after a suspension.
+  if (suspended_ || current_->stage == Current::Stage::kAnswered) return true;
+  if (wants_more) {
+    Allow(port_.options.body_time_max);
+  } else {
+    deadline_ = absl::InfiniteDuration();
+    Suspend();
+  }
+  return true;
+}
+
 bool WebConnection::OnBody(std::string_view part) {
+  if (current_->body_stage != Current::BodyStage::kNone) return OnStreamedBody(part);
   HttpRequest& request = current_->request;
   const size_t limit = port_.options.body_bytes_max;
   current_->body_bytes += part.size();
@@ -281,6 +346,14 @@ bool WebConnection::OnBody(std::string_view part) {
 }
 
 bool WebConnection::OnWhole() {
+  // After a suspension at the head, the library repeats that call.
+  if (current_->body_stage == Current::BodyStage::kNotBegun) return BeginStreamedBody();
+  if (current_->body_stage == Current::BodyStage::kArriving) {
+    if (cut_ || current_->stage == Current::Stage::kAnswered) return false;
+    current_->body_stage = Current::BodyStage::kNone;
+    deadline_ = absl::InfiniteDuration();
+    std::exchange(current_->reader, {}).on_end(true);
+  }
   if (!cut_ && current_->stage == Current::Stage::kReading) {
     current_->stage = Current::Stage::kHandled;
     deadline_ = absl::InfiniteDuration();
@@ -293,11 +366,30 @@ bool WebConnection::OnWhole() {
   return true;
 }
 
-bool WebConnection::SendAnswer() {
-  {
-    MutexLock lock(port_.metrics_mu);
-    ++port_.metrics.responses[{current_->route, current_->status}];
+void WebConnection::CountResponse() {
+  MutexLock lock(port_.metrics_mu);
+  ++port_.metrics.responses[{current_->route, current_->status}];
+}
+
+// The library cannot respond while it reads a body, so this bypasses it. The rest of the body is then discarded for up
+// to body_time_max, because many clients read the response only after they have sent everything.
+void WebConnection::SendAnswerDuringBody() {
+  CountResponse();
+  std::string text =
+      fmt::format("HTTP/1.1 {} {}\r\nConnection: close\r\nContent-Length: {}\r\n", current_->status,
+                  MHD_get_reason_phrase_for(static_cast<unsigned int>(current_->status)), current_->out.size());
+  for (const auto& [name, value] : current_->headers) {
+    if (value.find_first_of("\r\n") == std::string::npos) text += fmt::format("{}: {}\r\n", name, value);
   }
+  text.append("\r\n").append(current_->out);
+  const bool sent = current_->request.tls ? WebTls::Send(TlsSessionOf(connection_), text)
+                                          : send(fd_, text.data(), text.size(), MSG_DONTWAIT | MSG_NOSIGNAL) ==
+                                                static_cast<ssize_t>(text.size());
+  sent ? Allow(port_.options.body_time_max) : Cut();
+}
+
+bool WebConnection::SendAnswer() {
+  CountResponse();
   MHD_Response* response = nullptr;
   if (current_->stage == Current::Stage::kAnswered) {
     auto* const body = new std::string(std::move(current_->out));
@@ -308,7 +400,9 @@ bool WebConnection::SendAnswer() {
     const auto read = [](void* self, uint64_t, char* out, size_t size) {
       return static_cast<WebConnection*>(self)->ReadStream(out, size);
     };
-    response = MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, kStreamPartBytes, read, this, nullptr);
+    const uint64_t length = current_->stream_length;
+    const size_t part_bytes = length == MHD_SIZE_UNKNOWN ? kStreamPartBytes : kDownloadPartBytes;
+    response = MHD_create_response_from_callback(length, part_bytes, read, this, nullptr);
   }
   if (response == nullptr) return false;
   // The library leaves out a header that is empty or would break the head.

@@ -22,6 +22,7 @@ struct WebPort {
   const WebServerOptions options;
   const std::shared_ptr<EventLoop> loop = std::make_shared<EventLoop>();
   WebServer::Handler handler = nullptr;
+  WebServer::StreamsBody streams_body = nullptr;
   size_t buffer_bytes = 0;
   size_t exchanges = 0;                              // under way
   std::vector<std::function<void()>> deferred = {};  // see Exchange::Defer
@@ -60,7 +61,11 @@ class WebConnection {
   bool Hold(size_t bytes);
   void Suspend();
   void Resume();
+  bool BeginStreamedBody();
+  bool OnStreamedBody(std::string_view part);
+  void CountResponse();
   bool SendAnswer();
+  void SendAnswerDuringBody();
   ssize_t ReadStream(char* out, size_t size);
 
   WebPort& port_;

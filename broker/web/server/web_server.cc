@@ -77,8 +77,9 @@ class WebServerImpl final : public WebServer {
     return result;
   }
 
-  void Serve(Handler handler) override {
+  void Serve(Handler handler, StreamsBody streams_body) override {
     port_.handler = std::move(handler);
+    port_.streams_body = std::move(streams_body);
     thread_ = std::thread([this] { Run(); });
     listener_->Start([this](int fd, bool) {
       if (!port_.loop->Post([this, fd] { Take(fd); })) close(fd);

@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -31,7 +32,7 @@ struct WebServerOptions {
   // Of all large bodies that are on their way in or out; small ones always have room.
   size_t buffer_bytes_max = 128 << 20;
   // From a connection's begin to the head of its first request; from a head to the end of its body; and from the begin
-  // of an answer to the next head.
+  // of an answer to the next head. For a streamed body, body_time_max limits each pause of the sender.
   absl::Duration handshake_time_max = absl::Seconds(10);
   absl::Duration body_time_max = absl::Minutes(1);
   absl::Duration idle_time_max = absl::Minutes(5);
@@ -40,6 +41,7 @@ struct WebServerOptions {
 class WebServer {
  public:
   using Handler = std::function<void(const std::shared_ptr<Exchange>& exchange)>;
+  using StreamsBody = std::function<bool(const HttpRequest& head)>;
 
   // Listens, but takes no connection before Serve. InvalidArgument: the address or the TLS files are no good.
   // Unavailable: the address is taken.
@@ -50,8 +52,10 @@ class WebServer {
   virtual int port() const = 0;
   // Any thread.
   virtual web::Metrics metrics() const = 0;
-  // `handler` gets each request on the server's thread.
-  virtual void Serve(Handler handler) = 0;
+  // `handler` gets each request on the server's thread. If `streams_body` selects a request, the handler gets it before
+  // its body, which has no size limit; see Exchange::ReadBody.
+  virtual void Serve(Handler handler, StreamsBody streams_body) = 0;
+  void Serve(Handler handler) { Serve(std::move(handler), nullptr); }
   // Takes no more connections, lets the answers under way end for up to `grace`, and cuts off the rest. Safe twice.
   virtual void Stop(absl::Duration grace) = 0;
 };

@@ -68,6 +68,11 @@ std::shared_ptr<const void> WebTls::SetUp(void* session) {
   return credentials_;
 }
 
+bool WebTls::Send(void* session, std::string_view bytes) {
+  return gnutls_record_send(static_cast<gnutls_session_t>(session), bytes.data(), bytes.size()) ==
+         static_cast<ssize_t>(bytes.size());
+}
+
 std::vector<std::string> WebTls::NamesOfClient(void* session) {
   auto* const tls = static_cast<gnutls_session_t>(session);
   unsigned int count = 0;

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -26,6 +27,8 @@ class WebTls {
 
   // Alternative names, then the common name. None: the client was not asked for a certificate.
   static std::vector<std::string> NamesOfClient(void* session);
+  // Whether the session has sent all bytes without waiting.
+  static bool Send(void* session, std::string_view bytes);
 
  private:
   explicit WebTls(TlsOptions options) : options_(std::move(options)) {}
