@@ -56,7 +56,7 @@ class GraphSteps(WorkerCase):
         ]
         self.start_worker(self.queue, *programs, shell("cat", "cat"), PLUGIN)
         steps = [{"name": program["type"], "task": {"type": program["type"]}} for program in programs]
-        report = {"inline": [SUITE.format(PASSED)], "output": str(self.b.folder)}
+        report = {"inline": [SUITE.format(PASSED)]}
         steps.append({"name": "plugin", "task": {"type": "report.generate", "payload": b64(json.dumps(report))}})
         join = {"name": "join", "task": {"type": "cat"}, "inputs": {step["name"]: step["name"] for step in steps}}
         result = self.result(self.start(*steps, join))
@@ -126,16 +126,13 @@ class Demo(WorkerCase):
         suites, join = self.b.web("GetWorkflow", {"taskId": output.split()[1]})["steps"]
         self.assertEqual((suites["completed"], join["dependsOn"]), (2, ["suites"]))
 
-    def test_invalid_files_are_named_and_a_retry_finishes_the_run(self) -> None:
+    def test_invalid_files_are_named_and_corrected_ones_bypass_the_cache(self) -> None:
         output = self.demo({"a.xml": "not XML", "b.xml": SUITE.format(PASSED), "c.xml": "<testsuite>"}, 1)
         self.assertRegex(output, r"\na: no report: .*a\.xml.*\nb +1 tests.*\nc: no report: .*c\.xml")
         self.assertEqual([page.name for page in self.out.glob("*.html")], ["b.html"])
-        for name in ("a.xml", "c.xml"):
-            (self.out / name).write_text(SUITE.format(PASSED))
-        workflow = {"taskId": output.split()[1]}
-        self.b.web("RetryWorkflow", workflow)
-        self.b.web("WaitTask", workflow | {"timeout": "200s"})
-        self.assertIn("3 tests in", (self.out / "The-whole-run.html").read_text())
+        for count in (1, 2):
+            self.demo(dict.fromkeys(("a.xml", "b.xml", "c.xml"), SUITE.format(PASSED * count)), 0)
+            self.assertIn(f"{3 * count} tests in", (self.out / "The-whole-run.html").read_text())
 
 
 if __name__ == "__main__":
