@@ -47,12 +47,11 @@ handlers:
   # A plug-in is a shared library that registers handlers for its task types (worker/plugin.h).
   - plugin: /usr/lib/penstock/plugins/penstock-report.so
     max_concurrency: 2        # per task type; 0 uses the worker's concurrency
-    #options:                 # passed to the plug-in as JSON
-    #  folders: [/srv/ci]
+    #options: {}              # passed to the plug-in as JSON; this one has none
 
   # A command can be any program. It reads the payload from standard input and writes the result to standard output. Standard
   # error becomes the task's log. Exit code 0 completes the task, 65 marks it as dead, and any other code causes a retry.
-  # See docs/guides/programs.md for progress, retry delays, checkpoints, headers and follow-up tasks.
+  # See docs/guides/programs.md for files, progress, retry delays, checkpoints, headers and follow-up tasks.
   #- type: image.thumbnail
   #  command: [/usr/bin/convert, "-", -resize, 256x256, "png:-"]
   #  payload: stdin            # or file, whose path is in PENSTOCK_PAYLOAD_FILE

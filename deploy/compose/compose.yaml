@@ -38,6 +38,8 @@ services:
   worker:
     <<: *penstock
     command: [penstock-worker, --config, /etc/penstock/worker.yaml, --broker, "broker:7420", --health-address, "0.0.0.0:7424"]
+    volumes:
+      - worker-files:/var/tmp # for the files of running tasks, because /tmp is in memory
     depends_on:
       broker: {condition: service_healthy}
 
@@ -80,4 +82,5 @@ services:
 
 volumes:
   broker-data:
+  worker-files:
   prometheus-data:

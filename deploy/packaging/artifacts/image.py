@@ -11,7 +11,7 @@ from .tools import SOURCE, PackagingError, copy, run, tar, write
 
 UID = 65532
 COMPRESSION = ("--compression-format=gzip", "--compression-level=7")
-WRITABLE_DIRECTORIES = ("./var/lib/penstock", "./var/backups/penstock")
+WRITABLE_DIRECTORIES = ("./var/lib/penstock", "./var/backups/penstock", "./var/tmp")
 
 
 @dataclass(frozen=True)

@@ -62,12 +62,15 @@ class InstallationTest(unittest.TestCase):
     def check_main_job(self, broker: Container, installed_at: float) -> None:
         """Runs the demo's job: one report for all files, and one for each. Then loads the dashboard."""
         for title, names in {"all": DEMO_FILES, **{name: (name,) for name in DEMO_FILES}}.items():
-            files = [f"/work/{name}.xml" for name in names]
-            payload = json.dumps({"title": f"Run of {title}", "files": files, "output": f"/work/{title}.html"})
-            broker.run("penstock", "enqueue", "reports", "report.generate", payload, "--wait", "--timeout", "5m")
+            files = [word for name in names for word in ("--attach", f"/work/{name}.xml")]
+            payload = json.dumps({"title": f"Run of {title}"})
+            task = broker.run(
+                "penstock", "enqueue", "reports", "report.generate", payload, *files, "-o", "name"
+            ).strip()
+            broker.run("penstock", "task", "wait", task, "--timeout", "5m")
             if title == "all":
                 print(f"{self.id()}: {time.monotonic() - installed_at:.1f} s to the first completed task", flush=True)
-            self.assertIn(f"Run of {title}", (self.work / f"{title}.html").read_text(encoding="utf-8"))
+            self.assertIn(f"Run of {title}", broker.run("penstock", "task", "download", task, "report.html"))
 
         self.assertIn("app.js", http_get(broker, "http://localhost:7423/"))
         script = (BUILD / "broker/dashboard/files/app.js").read_text(encoding="utf-8")

@@ -38,7 +38,7 @@ NOT_TYPED = {
     "api.md": {"sudo apt install": "needs root; deploy/test installs these packages"},
     "cluster-machines.md": {("deploy/", "export ", "penstock "): "needs several machines; cluster_machines does it"},
     "kubernetes.md": {("kubectl ", "helm ", "umask ", "openssl "): "needs Kubernetes; helm_install does it"},
-    "docker.md": {("cd ", "docker "): "needs Docker; artifacts_image and monitoring_compose run the image with runc"},
+    "docker.md": {("cd ", "docker ", "task=$(docker "): "needs Docker; artifacts_image and monitoring_compose run the image with runc"},
     "backups.md": {"sudo ": "needs root and systemd"},
     "disaster-recovery.md": {("sudo ", "penstock "): "needs S3; cluster_offsite_s3 does it"},
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},

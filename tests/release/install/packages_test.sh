@@ -123,13 +123,14 @@ until_true in_debian systemctl is-active penstock-broker penstock-worker@reports
 expect 'app.js' in_debian bash -c 'exec 3<>/dev/tcp/127.0.0.1/7423 && printf "GET / HTTP/1.0\r\n\r\n" >&3 && cat <&3'
 say 'systemd started broker and worker'
 
-in_debian install -D --mode=0644 /dev/stdin /srv/ci/junit.xml <<'XML'
+in_debian install -D --mode=0600 /dev/stdin /root/junit.xml <<'XML'
 <testsuite name="pump" tests="2" failures="1"><testcase name="starts" time="0.1"/>
 <testcase name="stops" time="0.2"><failure message="it goes on"/></testcase></testsuite>
 XML
-in_debian penstock enqueue reports report.generate --wait --timeout 10m \
-  '{"title": "Pump", "files": ["/srv/ci/junit.xml"], "output": "/var/lib/penstock-worker/reports"}' >/dev/null
-expect 'it goes on' in_debian sh -c 'cat /var/lib/penstock-worker/reports/*.html'
+# The worker's sandbox hides /root.
+task=$(in_debian penstock enqueue reports report.generate '{"title": "Pump"}' --attach /root/junit.xml -o name)
+in_debian penstock task wait "$task" --timeout 10m >/dev/null
+expect 'it goes on' in_debian penstock task download "$task" report.html
 
 tar -C "$source_folder" -c deploy tests/testdata/junit | tar -C "$folder/root" -x
 expect 'served from the cache' in_debian /root/deploy/demo --installed --port 7430 --out /root/reports

@@ -42,7 +42,9 @@ def resolves(name: str) -> bool:
 
 class Compose(unittest.TestCase):
     def setUp(self) -> None:
-        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="penstock_compose_")))
+        self.directory = Path(
+            self.enterContext(tempfile.TemporaryDirectory(prefix="penstock_compose_", dir="/var/tmp"))
+        )
         model = run("docker-compose", "--file", ROOT / "deploy/compose/compose.yaml", "config", "--format=json")
         self.services = json.loads(model)["services"]
 
@@ -149,8 +151,11 @@ class Compose(unittest.TestCase):
         workers = [self.start_container("worker", address) for address in ADDRESSES["worker"]]
         self.assertFalse(self.passes_broker_check(workers[0]), "no broker runs in this container")
         page = (ROOT / "docs/operations/docker.md").read_text().replace("\\\n", "")
-        [example] = re.findall(r"^\$ docker compose exec broker (.+)", page, re.M)
-        self.assertIn("/tmp/report.html", broker.run(*shlex.split(example)))
+        enqueue, wait, download = re.findall(r"docker compose exec -T broker (.+?)(?:\)| > \S+)?$", page, re.M)
+        task = broker.run(*shlex.split(enqueue)).strip()
+        broker.run(*shlex.split(wait.replace("$task", task)))
+        self.assertIn("</html>", broker.run(*shlex.split(download.replace("$task", task))))
+        self.assertNotIn("task files will use memory", workers[0].log())
 
         self.start_prometheus()
         [source] = self.provisioned("datasources")["datasources"]
