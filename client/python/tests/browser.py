@@ -52,6 +52,23 @@ class Page:
         except AssertionError:
             raise AssertionError(f"expected {value!r} from {expression}, got {responses[-1:]}") from None
 
+    def choose_file(self, selector: str, path: Path) -> None:
+        found = self._call("Runtime.evaluate", expression=f"document.querySelector({json.dumps(selector)})")
+        self._do("DOM.setFileInputFiles", files=[str(path)], objectId=found["result"]["result"]["objectId"])
+
+    def limit_uploads(self, bytes_per_second: int = -1) -> None:
+        """The default removes the limit."""
+        self._do("Network.enable")
+        conditions = {"offline": False, "latency": 0, "downloadThroughput": -1, "uploadThroughput": bytes_per_second}
+        self._do("Network.emulateNetworkConditions", **conditions)
+
+    def save_downloads(self, directory: Path) -> None:
+        self._do("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(directory))
+
+    def _do(self, method: str, **parameters: Any) -> None:
+        response = self._call(method, **parameters)
+        assert "error" not in response, response
+
     def _call(self, method: str, **parameters: Any) -> Any:
         request = {"id": next(self._ids), "method": method, "params": parameters, **self._session}
         self._pipe.sendall(json.dumps(request).encode() + b"\0")

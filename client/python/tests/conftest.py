@@ -10,7 +10,7 @@ import pytest
 
 from penstock import _warnings
 
-pytest_plugins = ["check_plugin", "services"]
+pytest_plugins = ["check_plugin", "services", "sites"]
 
 
 @pytest.fixture

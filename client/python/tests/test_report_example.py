@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import importlib
 import json
 import os
 import queue
 import shutil
-import socket
 import sys
 import threading
 from collections.abc import Iterator
@@ -20,11 +18,10 @@ import pytest
 
 from browser import open_page
 from penstock import Client
-from services import TIMEOUT, Program, Start, until
+from services import TIMEOUT, Program, Start
+from sites import SMALL_DISK, start_site
 
-ROOT = Path(__file__).parents[3]
 EXAMPLE = Path(__file__).parents[1] / "examples" / "report_writer"
-SMALL_DISK = ("--disk.ballast", "0", "--disk.watermark", "1MiB")
 MARKUP = "<b>ü🙂</b>\u2028\n\nevent: end\ndata: {}\n\n"
 
 
@@ -81,49 +78,8 @@ def model(monkeypatch: pytest.MonkeyPatch) -> Iterator[Model]:
         server.shutdown()
 
 
-@pytest.fixture
-def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
-    monkeypatch.syspath_prepend(ROOT / "deploy/lib/cluster")
-    module = importlib.import_module("local_cluster")
-    options = [*SMALL_DISK, "--cluster.failover-after", "30s", "--sessions.grace", "20s"]
-    module.LocalCluster.create(tmp_path / "cluster", Path(os.environ["PENSTOCK_BIN"]), members=1, options=options)
-    cluster = module.LocalCluster(tmp_path / "cluster")
-    cluster.web_ports = [cluster.port(name, module.WEB) for name in cluster.brokers]
-    try:
-        cluster.start()
-        cluster.begin()
-        monkeypatch.setenv("PENSTOCK_ENDPOINT", cluster.endpoints)
-        yield cluster
-    finally:
-        cluster.end()
-
-
 def start_worker(start: Start) -> Program:
     return start(sys.executable, "-m", "penstock", "worker", "reports:worker", cwd=EXAMPLE)
-
-
-def start_site(start: Start, directory: Path, web_ports: list[int]) -> tuple[str, str]:
-    """Returns the URLs of nginx and of the API behind it."""
-    api = start(sys.executable, "-m", "uvicorn", "report_api:app", "--host", "127.0.0.1", "--port", "0", cwd=EXAMPLE)
-    api_url = api.expect(r"running on (http://\S+) ")[1]
-    with socket.socket() as reservation:
-        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reservation.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{reservation.getsockname()[1]}"
-        configuration = (EXAMPLE / "nginx.conf").read_text()
-        for shipped, own in {
-            "server 127.0.0.1:7423;": "".join(f"server 127.0.0.1:{port};" for port in web_ports),
-            "127.0.0.1:8080": address,
-            "http://127.0.0.1:8000": api_url,
-        }.items():
-            assert shipped in configuration
-            configuration = configuration.replace(shipped, own)
-        (directory / "nginx.conf").write_text(configuration)
-        program = shutil.which("nginx") or "/usr/sbin/nginx"
-        nginx = start(program, "-p", str(directory), "-c", "nginx.conf", "-e", "stderr")
-        until(lambda: (directory / "nginx.pid").exists() or nginx.poll() is not None)
-        assert nginx.returncode is None
-    return f"http://{address}", api_url
 
 
 def test_a_report_is_streamed_approved_and_limited_per_tenant(
@@ -135,7 +91,7 @@ def test_a_report_is_streamed_approved_and_limited_per_tenant(
     ports = broker.expect(r"ready grpc=(\d+) http=\d+ web=(\d+) ")
     monkeypatch.setenv("PENSTOCK_ENDPOINT", f"127.0.0.1:{ports[1]}")
     worker = start_worker(start_program)
-    url, api_url = start_site(start_program, tmp_path, [int(ports[2])])
+    url, api_url = start_site(start_program, EXAMPLE / "report_api.py", tmp_path, [int(ports[2])])
     with (
         httpx.Client(base_url=url, timeout=TIMEOUT) as site,
         httpx.Client(base_url=api_url, timeout=TIMEOUT, headers={"X-Tenant": "other"}) as other,
@@ -178,7 +134,7 @@ def test_the_page_has_the_right_text_after_the_worker_and_the_leader_are_killed(
 ) -> None:
     text, status = (f"document.getElementById('{name}').textContent" for name in ("report", "status"))
     worker = start_worker(start_program)
-    url, _ = start_site(start_program, tmp_path, cluster.web_ports)
+    url, _ = start_site(start_program, EXAMPLE / "report_api.py", tmp_path, cluster.web_ports)
     with open_page(start_program, tmp_path / "profile", url) as page:
         page.expect("typeof document.getElementById('start').onsubmit", "function")
         page.run("document.getElementById('topic').value = 'dams'; document.getElementById('write').click()")
