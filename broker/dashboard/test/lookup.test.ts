@@ -49,6 +49,30 @@ test('the search box finds a completed task by key or tag, and the task can be d
   await broker.task(other);
 });
 
+test('the search box finds a task by its outbox uid, and by a unique key of the same form', async (t) => {
+  const broker = await startBroker(t);
+  const uid = '01900000-0000-7000-8000-000000000001';
+  const key = '01900000-0000-7000-8000-000000000002';
+  const task = { queue: 'orders', type: 'ship' };
+  const { results } = await broker.call('SourceService/AdvanceCursor', {
+    queue: 'orders',
+    name: 'outbox',
+    tasks: [task],
+    uids: [uid],
+  });
+  const keyed = await broker.enqueue({ ...task, uniqueKey: { key } });
+  const tab = await openTab(t, broker.url);
+  await tab.open('tasks');
+  const search = async (text: string) => {
+    await tab.page.locator('#jump').fill(text);
+    await tab.page.keyboard.press('Enter');
+  };
+  await search(uid);
+  await tab.page.getByRole('heading', { name: results![0]!.taskId }).waitFor();
+  await search(key);
+  await tab.see(keyed, tab.region('Tasks with this unique key'));
+});
+
 test('a superseded task links to the newer one, and offers no redrive', async (t) => {
   const broker = await startBroker(t);
   await broker.worker('w', ['contacts'], { sync: 'false' });

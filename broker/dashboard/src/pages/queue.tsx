@@ -16,6 +16,7 @@ import { lateSeconds, troublesOf } from '../rules/troubles';
 import { href, queueHref, tasksHref } from '../state/route';
 import { sqsOnlySettings, type Status } from '../state/status';
 import { count, duration, estimate, sentence, size, span, storedSize } from '../text/format';
+import { Groups } from './queue_groups';
 import { Lanes } from './queue_lanes';
 
 function Troubles({ queue }: { queue: Queue }) {
@@ -144,6 +145,7 @@ export function OneQueue({ name, status }: { name: string; status: Status }) {
       {queue.deadLetterSources && <DeadLetterSources queue={queue} />}
       <Counts queue={name} stats={stats} />
       <Charts queue={name} stats={stats} />
+      {num(stats.available) > 0 && <Groups queue={name} />}
       <Lanes queue={queue} workers={workers.length} waiting={waitingOf(stats) > 0} />
       {(!sqsOnly || workers.length > 0) && (
         <Card title="Workers">

@@ -1,6 +1,7 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
 import { isFinal, isUnfinished, seconds, stateOf } from '../api/values';
+import { Files } from '../files/cards';
 import type {
   ExplainTaskResponse,
   GetWorkflowResponse,
@@ -320,6 +321,7 @@ export function OneTask({ id }: { id: string }) {
                   <Output task={task} />
                   {!workflow?.graph && <Attempts task={task} />}
                   {(workflow ? !workflow.graph : !!task.attempt) && <Log task={task} />}
+                  <Files task={task} />
                   <Contents task={task} />
                   <TaskCache spec={task.spec} explanation={why?.cache} />
                 </div>

@@ -2,19 +2,21 @@ import { asCallError, call } from '../api/connect';
 import { reloadAll } from '../state/load';
 import { go, href, queueHref, route, taskHref } from '../state/route';
 import { status } from '../state/status';
-import { canBeTaskId } from './identifiers';
+import { canBeOutboxUid, canBeTaskId } from './identifiers';
 
-/** A key such as a 13-digit order number looks like a task ID. Other errors are left to the task's page. */
-const isTaskId = (taskId: string): Promise<boolean> =>
+/** A unique key may look like a task ID or an outbox uid. Other errors are left to the task's page. */
+const findTaskId = (taskId: string): Promise<string | undefined> =>
   call('TaskService/GetTask', { taskId }).then(
-    () => true,
-    (error: unknown) => !['not_found', 'invalid_argument', 'permission_denied'].includes(asCallError(error).code),
+    ({ task }) => task?.taskId,
+    (error: unknown) =>
+      ['not_found', 'invalid_argument', 'permission_denied'].includes(asCallError(error).code) ? undefined : taskId,
   );
 
 async function search(text: string): Promise<void> {
   if (status.value.data?.queues.some(({ name }) => name === text)) return go(queueHref(text));
   const origin = route.value;
-  const target = canBeTaskId(text) && (await isTaskId(text)) ? taskHref(text) : href('search', text);
+  const taskId = canBeTaskId(text) || canBeOutboxUid(text) ? await findTaskId(text) : undefined;
+  const target = taskId ? taskHref(taskId) : href('search', text);
   if (route.value !== origin) return;
   if (target === location.hash) reloadAll();
   else go(target);
@@ -24,7 +26,7 @@ export const SearchBox = () => (
   <input
     id="jump"
     type="search"
-    aria-label="Find a task ID, unique key, tag or queue"
+    aria-label="Find a task ID, outbox uid, unique key, tag or queue"
     placeholder="ID, key, tag or queue"
     autocomplete="off"
     autocapitalize="off"

@@ -4,3 +4,4 @@ const fitsIn = (maxBytes: number) => (text: string) => text !== '' && new TextEn
 export const canBeUniqueKey = fitsIn(256);
 export const canBeTag = fitsIn(128);
 export const canBeTaskId = (text: string): boolean => /^\d[0-9a-z]{12}$/i.test(text);
+export const canBeOutboxUid = (text: string): boolean => /^[0-9a-f]{8}(-?[0-9a-f]{4}){4}[0-9a-f]{8}$/i.test(text);

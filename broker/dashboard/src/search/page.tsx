@@ -10,7 +10,7 @@ import { useLongList } from '../state/long_list';
 import { tasksHref, type Params } from '../state/route';
 import type { Status } from '../state/status';
 import { taskColumns } from '../task_list/columns';
-import { canBeTag, canBeUniqueKey } from './identifiers';
+import { canBeOutboxUid, canBeTag, canBeUniqueKey } from './identifiers';
 
 const pageSize = 10;
 
@@ -66,6 +66,7 @@ export function SearchResults({ text, status }: { text: string; status: Status }
       <p>
         Unique keys and tags must match exactly. <a href={tasksHref({ search: text })}>Search all fields</a> to find
         partial matches, FIFO keys, groups, errors and payloads.
+        {canBeOutboxUid(text) && ' An outbox uid finds its task once the relay has enqueued the row.'}
       </p>
     </>
   );
