@@ -174,7 +174,8 @@ class Connect(SharedBroker):
         text = self.b.http("GET", "/openapi.json").body.decode()
         document = json.loads(text)
         self.assertEqual(
-            set(document["paths"]) - {"/tasks/{taskId}/result", "/tasks/result"},
+            set(document["paths"])
+            - {"/tasks/{taskId}/result", "/tasks/result", "/files", "/tasks/{taskId}/files/{name}"},
             {path_of(name) for name in METHODS if not any(STREAMS[name])},
         )
         schemas = document["components"]["schemas"]

@@ -1,6 +1,9 @@
 {{- if (.Values.ingress).enabled }}
 {{- $ingress := .Values.ingress }}
 {{- $annotations := dict "nginx.ingress.kubernetes.io/proxy-read-timeout" "3600" }}
+{{- /* The broker streams uploads, and enforces its own size limits. */}}
+{{- $_ := set $annotations "nginx.ingress.kubernetes.io/proxy-body-size" "0" }}
+{{- $_ := set $annotations "nginx.ingress.kubernetes.io/proxy-request-buffering" "off" }}
 {{- if .Values.tls.secretName }}
 {{- $_ := set $annotations "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS" }}
 {{- end }}
