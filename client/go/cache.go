@@ -124,15 +124,17 @@ func (r ResultCache) InvalidateAll(ctx context.Context, queue string) (found boo
 }
 
 // InvalidateTask is Invalidate for the key that a task would use. Nothing is enqueued, but the task passes through the
-// client's enqueue middleware, because a changed queue, group or payload selects another key.
+// client's enqueue middleware, because a changed queue, group or payload selects another key. For the
+// same reason, its files are uploaded and then deleted.
 func (r ResultCache) InvalidateTask(ctx context.Context, task NewTask) (found bool, err error) {
-	var middleware []EnqueueMiddleware
-	if installed := r.client.middleware.Load(); installed != nil {
-		middleware = *installed
-	}
-	_, err = enqueueThrough(ctx, middleware, []NewTask{task}, func(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+	uploader := r.client.newUploader(0)
+	defer uploader.Abort(ctx)
+	_, err = r.client.throughMiddleware(ctx, []NewTask{task}, func(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
 		for _, task := range tasks {
 			spec, err := task.spec()
+			if err == nil {
+				err = ofOneTask(uploadFiles(ctx, uploader, []NewTask{task}, []*pb.TaskSpec{spec}))
+			}
 			if err != nil {
 				return nil, err
 			}

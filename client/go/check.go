@@ -2,10 +2,12 @@ package penstock
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"penstock.internal/penstock/internal/files"
 	"penstock.internal/penstock/internal/pb"
 )
 
@@ -60,6 +62,12 @@ func checkSpec(spec *pb.TaskSpec) error {
 	}
 	for key, value := range spec.WorkerLabels {
 		checks = append(checks, checkName("worker_labels", key, 64), checkName("worker_labels", value, 64))
+	}
+	if len(spec.Files) > files.PerTaskMax {
+		checks = append(checks, invalid("files", "must be at most 1,000, got %d; combine them into an archive", len(spec.Files)))
+	}
+	for _, file := range spec.Files {
+		checks = append(checks, checkSize("files.content_type", file.ContentType, 0, 128))
 	}
 	headerBytes := 0
 	for name, value := range spec.Headers {
@@ -124,6 +132,9 @@ func checkIndirectSpec(spec *pb.TaskSpec) error {
 	}
 	if spec.Cache != nil {
 		return invalid("cache", "is not allowed in a follow-up task, child or schedule; add the option NoCache")
+	}
+	if slices.ContainsFunc(spec.Files, needsUpload) {
+		return rejecting(invalid("files", "a follow-up task or child cannot upload a file; attach it with Task.Attach (in a Step, if the handler has steps), and pass the returned File"))
 	}
 	return checkSpec(spec)
 }

@@ -165,7 +165,8 @@ func (c *Client) enqueueOne(ctx context.Context, task NewTask, send transport) (
 	return results[0], nil
 }
 
-// EnqueueMany stores up to 10,000 tasks, all or none. An error names the task: tasks[3].queue.
+// EnqueueMany stores up to 10,000 tasks, all or none. An error names the task: tasks[3].queue. The tasks must
+// fit into the broker's limits.message (4 MiB); EnqueueAll takes any number.
 func (c *Client) EnqueueMany(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
 	return c.enqueueMany(ctx, tasks, (*Client).sendOnStream)
 }
@@ -187,15 +188,16 @@ func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask, send transpo
 		return []Enqueued{}, nil
 	}
 	if len(tasks) > 10_000 {
-		return nil, invalid("tasks", "must be at most 10,000, got %d", len(tasks))
+		return nil, invalid("tasks", "must be at most 10,000, got %d; to store them all in several requests, use Client.EnqueueAll", len(tasks))
 	}
-	specs := make([]*pb.TaskSpec, len(tasks))
-	for i, task := range tasks {
-		spec, err := task.spec()
-		if err != nil {
-			return nil, ofTask(err, i)
+	specs, err := specsOf(tasks)
+	if err != nil {
+		return nil, err
+	}
+	for _, spec := range specs {
+		if len(spec.Files) > 0 {
+			return c.enqueueWithFiles(ctx, tasks, specs, send)
 		}
-		specs[i] = spec
 	}
 	return c.enqueue(ctx, specs, send)
 }
@@ -240,9 +242,22 @@ func (c *Client) sendOnStream(ctx context.Context, specs []*pb.TaskSpec) ([]Enqu
 		err = c.errorOf(err)
 	}
 	if err != nil {
-		return nil, err
+		return nil, withRemedy(err)
 	}
 	return c.readResults(specs, results)
+}
+
+// withRemedy adds this library's name for the feature that avoids a limit of the broker.
+func withRemedy(err error) error {
+	if e, ok := err.(*Error); ok {
+		switch e.Limit {
+		case "limits.payload":
+			e.Message += " (in Go: penstock.WithFile)"
+		case "limits.tasks_per_call":
+			e.Message += " (in Go: Client.EnqueueAll)"
+		}
+	}
+	return err
 }
 
 func (c *Client) readResults(specs []*pb.TaskSpec, results []*pb.EnqueueResult) ([]Enqueued, error) {
@@ -420,6 +435,9 @@ func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (
 			reset = append(reset, change.resets...)
 			continue
 		}
+		if change.field == "files" {
+			return 0, invalid("files", "cannot be updated; enqueue a new task")
+		}
 		if change.set == nil {
 			return 0, invalid("changes", "must not contain an empty TaskOption")
 		}
@@ -446,7 +464,8 @@ func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (
 }
 
 // Tasks tells all tasks that a filter names, without payloads, results and attempts. Tasks that change their state
-// meanwhile may be missed or come twice. An error is the last that is told.
+// meanwhile may be missed or come twice. An error is the last that is told. Without a queue, it lists the tasks of all
+// queues that the caller may read, newest first.
 //
 //	for task, err := range client.Tasks(ctx, penstock.TaskFilter{Queue: "mail", States: []penstock.State{penstock.Dead}}) {
 func (c *Client) Tasks(ctx context.Context, filter TaskFilter) iter.Seq2[*TaskInfo, error] {
@@ -476,7 +495,14 @@ func (c *Client) TaskPage(ctx context.Context, filter TaskFilter, size int, toke
 	if err := shape.Write(filter, request.Filter); err != nil {
 		return nil, invalid("filter", "%v", err)
 	}
-	response, err := ask[pb.ListTasksResponse](ctx, c, "TaskService/ListTasks", request)
+	var response proto.Message
+	var err error
+	if filter.Queue == "" {
+		search := &pb.SearchTasksRequest{Filter: request.Filter, PageSize: request.PageSize, PageToken: token}
+		response, err = ask[pb.SearchTasksResponse](ctx, c, "TaskService/SearchTasks", search)
+	} else {
+		response, err = ask[pb.ListTasksResponse](ctx, c, "TaskService/ListTasks", request)
+	}
 	if err != nil {
 		return nil, err
 	}

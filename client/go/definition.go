@@ -3,6 +3,7 @@ package penstock
 import (
 	"context"
 	"fmt"
+	"iter"
 	"reflect"
 	"slices"
 
@@ -18,7 +19,7 @@ import (
 type Definition[In, Out any] struct{ task NewTask }
 
 // Define creates a Definition, usually in a package-level variable. Like regexp.MustCompile it panics on a programming
-// error: an invalid name or option, a type that cannot be decoded, or a cache key although In holds data.
+// error: an invalid name or option, a file, a type that cannot be decoded, or a cache key although In holds data.
 func Define[In, Out any](queue, taskType string, options ...TaskOption) Definition[In, Out] {
 	task := NewTask{Queue: queue, Type: taskType, Options: slices.Clone(options)}
 	spec, err := task.spec()
@@ -34,6 +35,7 @@ func Define[In, Out any](queue, taskType string, options ...TaskOption) Definiti
 		panic(fmt.Errorf("penstock.Define(%q, %q): %w", queue, taskType, err))
 	}
 	mustNotShareCacheKey[In](task.Queue, task.Type, spec)
+	mustHaveNoFiles(task.Queue, task.Type, spec)
 	return Definition[In, Out]{task}
 }
 
@@ -45,7 +47,15 @@ func mustNotShareCacheKey[In any](queue, taskType string, spec *pb.TaskSpec) {
 	}
 }
 
-// With returns a task for Client.EnqueueMany, Task.EnqueueTask or a schedule. Its options override the defaults.
+// mustHaveNoFiles panics if a definition has files, which live only as long as a task.
+func mustHaveNoFiles(queue, taskType string, spec *pb.TaskSpec) {
+	if len(spec.Files) > 0 {
+		err := invalid("files", "are not allowed in a definition; pass penstock.WithFile with each call")
+		panic(fmt.Errorf("penstock: the definition of %q in queue %q: %w", taskType, queue, err))
+	}
+}
+
+// With returns a task for Client.EnqueueAll, Task.EnqueueTask or a schedule. Its options override the defaults.
 func (d Definition[In, Out]) With(in In, options ...TaskOption) NewTask {
 	return NewTask{d.task.Queue, d.task.Type, in, slices.Concat(d.task.Options, options)}
 }
@@ -67,6 +77,22 @@ func (d Definition[In, Out]) Enqueue(ctx context.Context, client *Client, in In,
 	return enqueued.ID, err
 }
 
+// EnqueueAll stores one task per input; see Client.EnqueueAll.
+func (d Definition[In, Out]) EnqueueAll(ctx context.Context, client *Client, inputs iter.Seq[In], options ...TaskOption) ([]Enqueued, error) {
+	return client.EnqueueAll(ctx, d.withEach(inputs, options))
+}
+
+func (d Definition[In, Out]) withEach(inputs iter.Seq[In], options []TaskOption) iter.Seq[NewTask] {
+	return func(yield func(NewTask) bool) {
+		inputs(func(in In) bool { return yield(d.With(in, options...)) })
+	}
+}
+
+// WaitAll waits for many tasks; see the function WaitAll. The outcome of a task of another type is ErrState.
+func (d Definition[In, Out]) WaitAll(ctx context.Context, client *Client, ids []string) ([]Settled[Out], error) {
+	return waitAll[Out](ctx, client, ids, d.task.Type)
+}
+
 // Result waits for a task and returns its result; see the function Result. It fails with ErrState if the task has
 // another type.
 func (d Definition[In, Out]) Result(ctx context.Context, client *Client, id string) (Out, error) {
@@ -81,6 +107,11 @@ func (d Definition[In, Out]) ResultUnique(ctx context.Context, client *Client, u
 // EnqueueIn enqueues a task if a database transaction commits; see Client.EnqueueIn.
 func (d Definition[In, Out]) EnqueueIn(ctx context.Context, client *Client, tx Tx, in In, options ...TaskOption) (string, error) {
 	return client.EnqueueIn(ctx, tx, d.With(in, options...))
+}
+
+// EnqueueAllIn enqueues one task per input if a database transaction commits; see Client.EnqueueAllIn.
+func (d Definition[In, Out]) EnqueueAllIn(ctx context.Context, client *Client, tx Tx, inputs iter.Seq[In], options ...TaskOption) ([]string, error) {
+	return client.EnqueueAllIn(ctx, tx, d.withEach(inputs, options))
 }
 
 // EnqueueOrSpool stores a task in the broker or on the local disk; see Client.EnqueueOrSpool.

@@ -7,7 +7,7 @@ import (
 )
 
 // An EnqueueFunc enqueues tasks and returns one result for each. The results of follow-up tasks are empty, because those
-// get their ids when their parent completes.
+// get their ids when their parent completes. So are those of EnqueueAll and of transactional enqueues.
 type EnqueueFunc func(ctx context.Context, tasks []NewTask) ([]Enqueued, error)
 
 // An EnqueueMiddleware wraps enqueues. It may change the tasks, or return an error instead of calling next.
@@ -24,6 +24,13 @@ func (c *Client) Use(middleware ...EnqueueMiddleware) {
 			return
 		}
 	}
+}
+
+func (c *Client) throughMiddleware(ctx context.Context, tasks []NewTask, next EnqueueFunc) ([]Enqueued, error) {
+	if middleware := c.middleware.Load(); middleware != nil {
+		return enqueueThrough(ctx, *middleware, tasks, next)
+	}
+	return next(ctx, tasks)
 }
 
 func enqueueThrough(ctx context.Context, middleware []EnqueueMiddleware, tasks []NewTask, next EnqueueFunc) ([]Enqueued, error) {

@@ -36,6 +36,8 @@ var (
 	ErrDenied = errors.New("permission denied")
 	// ErrResultUnavailable: the task completed, but its result was lost, as when an HTTP response breaks off.
 	ErrResultUnavailable = errors.New("its result is unavailable")
+	// ErrCorrupt: stored data is damaged, such as a file that does not match its checksum.
+	ErrCorrupt = errors.New("corrupt data")
 	// ErrClosed: the client was closed while it made the call, or before.
 	ErrClosed = errors.New("the client is closed")
 )
@@ -50,6 +52,7 @@ var kinds = map[codes.Code]error{
 	codes.Unavailable:        ErrUnavailable,
 	codes.PermissionDenied:   ErrDenied,
 	codes.Unauthenticated:    ErrUnauthenticated,
+	codes.DataLoss:           ErrCorrupt,
 	codes.DeadlineExceeded:   context.DeadlineExceeded,
 	codes.Canceled:           context.Canceled,
 }

@@ -45,6 +45,9 @@ type StepOptions struct {
 	When         When
 	AllowFailure bool // a failure counts as a null result
 	MaxFailures  int  // with ForEach: how many tasks may fail
+
+	// FilesFrom gives the step's tasks input files: the outputs of steps, or the workflow's inputs with FromInput.
+	FilesFrom []Source
 }
 
 // A Workflow builds a graph of steps that the broker runs. Its methods return the step's name for use in StepOptions. An
@@ -52,7 +55,8 @@ type StepOptions struct {
 type Workflow struct {
 	// Name serves as the task type in lists, metrics and throttles.
 	Name string
-	// Output is the step whose result becomes the workflow's. Default: the last step that runs on success, unless it has ForEach.
+	// Output is the step whose result and files become the workflow's. Default: the last step that runs on success, unless it
+	// has ForEach.
 	Output string
 	// FailFast makes the first failure cancel the other steps, except for OnFailure and Always steps.
 	FailFast bool
@@ -64,6 +68,9 @@ type Workflow struct {
 // Add adds a step that runs a task, which may be another workflow. A task without a queue uses the workflow's.
 func (w *Workflow) Add(name string, task NewTask, options ...StepOptions) string {
 	spec, err := task.spec()
+	if err == nil && len(spec.Files) > 0 {
+		err = invalid("files", "are not allowed in a step; pass penstock.WithFile with the workflow's enqueue, and set StepOptions.FilesFrom")
+	}
 	if err == nil {
 		spec.Payload, err = withoutFields(spec.Payload, last(options).Inputs)
 	}
@@ -110,7 +117,8 @@ func (w *Workflow) noteError(step string, err error) {
 }
 
 // DefineWorkflow turns the steps added so far into a Definition, which needs no handler. Like any other, it can be enqueued,
-// scheduled, called as a child or added to another graph. It panics if the options have a cache key although In holds data.
+// scheduled, called as a child or added to another graph. It panics if the options have a file, or a cache key although
+// In holds data.
 func DefineWorkflow[In, Out any](queue string, workflow *Workflow, options ...TaskOption) Definition[In, Out] {
 	graph := &pb.Workflow{Name: workflow.Name, Steps: slices.Clone(workflow.steps), Output: workflow.Output, FailFast: workflow.FailFast}
 	err := workflow.err
@@ -124,6 +132,7 @@ func DefineWorkflow[In, Out any](queue string, workflow *Workflow, options ...Ta
 	task := NewTask{Queue: queue, Type: workflow.Name, Options: append([]TaskOption{setGraph}, options...)}
 	if spec, err := task.spec(); err == nil { // otherwise each enqueue returns the error
 		mustNotShareCacheKey[In](queue, workflow.Name, spec)
+		mustHaveNoFiles(queue, workflow.Name, spec)
 	}
 	return Definition[In, Out]{task}
 }

@@ -28,7 +28,13 @@ func (testSupport) Start(worker *Worker, getenv func(string) string) error {
 	return worker.startWith(context.Background(), getenv)
 }
 
-func (testSupport) Encode(task NewTask) (*pb.TaskSpec, error) { return task.spec() }
+func (s testSupport) Encode(task NewTask, backend bridge.Backend) (*pb.TaskSpec, error) {
+	spec, err := task.spec()
+	if err != nil || len(spec.Files) == 0 {
+		return spec, err
+	}
+	return spec, ofOneTask(uploadFiles(context.Background(), s.NewClient(backend).newUploader(0), []NewTask{task}, []*pb.TaskSpec{spec}))
+}
 
 func (testSupport) NewClient(backend bridge.Backend) *Client {
 	closing, end := context.WithCancel(context.Background())
@@ -46,6 +52,13 @@ func (c *Client) enqueueOffline(ctx context.Context, specs []*pb.TaskSpec) ([]*p
 	}
 	results, err := c.backend.Enqueue(specs)
 	return results, fromStatus(err)
+}
+
+func (c *Client) enqueueRowsOffline(ctx context.Context, specs []*pb.TaskSpec, uids []string) error {
+	if err := cmp.Or(ctx.Err(), c.closing.Err()); err != nil {
+		return c.errorOf(status.FromContextError(err).Err())
+	}
+	return fromStatus(c.backend.EnqueueRows(specs, uids))
 }
 
 func (c *Client) waitOffline(ctx context.Context, request *pb.WaitTaskRequest) (*TaskInfo, error) {

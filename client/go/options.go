@@ -18,9 +18,10 @@ import (
 type TaskOption struct {
 	field    string // of TaskSpec, for Client.Update
 	set      func(*pb.TaskSpec) error
-	revision *uint32  // of IfRevision alone
-	release  *string  // of ToRelease alone
-	resets   []string // paths that Client.Update resets instead of calling set
+	revision *uint32        // of IfRevision alone
+	release  *string        // of ToRelease alone
+	resets   []string       // paths that Client.Update resets instead of calling set
+	upload   *pendingUpload // of WithFile alone
 }
 
 func option(field string, set func(*pb.TaskSpec)) TaskOption {
@@ -249,10 +250,24 @@ func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.Ta
 
 func (t NewTask) spec() (*pb.TaskSpec, error) { return makeSpec(t.Queue, t.Type, t.Payload, t.Options) }
 
+func specsOf(tasks []NewTask) ([]*pb.TaskSpec, error) {
+	specs := make([]*pb.TaskSpec, len(tasks))
+	for i, task := range tasks {
+		spec, err := task.spec()
+		if err != nil {
+			return nil, ofTask(err, i)
+		}
+		specs[i] = spec
+	}
+	return specs, nil
+}
+
 // ofTask says of an error which of several tasks it is about.
 func ofTask(err error, i int) error {
 	if e, ok := err.(*Error); ok {
-		return invalid(fmt.Sprintf("tasks[%d].%s", i, e.Field), "%s", e.Message[len(e.Field)+2:])
+		named := invalid(fmt.Sprintf("tasks[%d].%s", i, e.Field), "%s", e.Message[len(e.Field)+2:])
+		named.cause = e.cause
+		return named
 	}
 	return err
 }

@@ -3,8 +3,11 @@ package penstock
 import (
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"fmt"
+	"iter"
 	"strings"
+	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -14,52 +17,111 @@ import (
 	"penstock.internal/penstock/internal/pb"
 )
 
+// The relay may be down for days, so the files of a row are kept as long as the broker allows.
+const outboxKeepFor = 7 * 24 * time.Hour
+
 // EnqueueIn inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once.
-// The result is the row's uid, which becomes a tag of the task. The call needs no broker, and returns the driver's errors
-// unchanged. Middleware sees an empty Enqueued.
+// The result is the row's uid, which works wherever a task ID does: Wait, Watch and Cancel accept it right after the commit.
+//
+// The call needs a broker only to upload files, and returns the driver's errors unchanged. Middleware sees an empty Enqueued.
 func (c *Client) EnqueueIn(ctx context.Context, tx Tx, task NewTask) (string, error) {
-	statement, err := tx.statement()
+	insert, err := tx.insert()
 	if err != nil {
 		return "", err
 	}
 	var first string // middleware may add tasks
-	_, err = c.enqueueOne(ctx, task, func(c *Client, ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
+	_, err = c.throughMiddleware(ctx, []NewTask{task}, func(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+		uploader := c.newUploader(outboxKeepFor)
+		var uids []string
+		specs, err := specsOf(tasks)
+		if err == nil {
+			err = uploadFiles(ctx, uploader, tasks, specs)
+		}
+		if err == nil {
+			uids, err = c.insertRows(ctx, insert, specs)
+		}
+		if err != nil {
+			uploader.Abort(ctx)
+			return nil, err
+		}
+		if len(uids) > 0 {
+			first = uids[0]
+		}
+		return make([]Enqueued, len(tasks)), nil
+	})
+	if err != nil {
+		return "", ofOneTask(err)
+	}
+	return first, nil
+}
+
+// EnqueueAllIn is EnqueueIn for any number of tasks, and returns their uids in order. It reads and validates all tasks
+// before the first INSERT, so the iterator may query the same transaction. After an error of the driver, roll back.
+func (c *Client) EnqueueAllIn(ctx context.Context, tx Tx, tasks iter.Seq[NewTask]) (_ []string, err error) {
+	insert, err := tx.insert()
+	if err != nil {
+		return nil, err
+	}
+	uploader := c.newUploader(outboxKeepFor)
+	defer func() {
+		if err != nil {
+			uploader.Abort(ctx)
+		}
+	}()
+	var specs []*pb.TaskSpec
+	var counts []int // of the specs that middleware has made of each task
+	for task := range tasks {
+		prepared, err := c.prepare(ctx, uploader, task)
+		if e, ok := err.(*Error); ok && e.Field != "" && strings.HasPrefix(e.Message, e.Field+": ") {
+			return nil, ofTask(err, len(counts))
+		} else if err != nil {
+			return nil, err
+		}
+		specs, counts = append(specs, prepared.specs...), append(counts, len(prepared.specs))
+	}
+	all, err := c.insertRows(ctx, insert, specs)
+	if err != nil {
+		return nil, err
+	}
+	uids := make([]string, len(counts))
+	for i, count := range counts {
+		if count > 0 {
+			uids[i], all = all[0], all[count:]
+		}
+	}
+	return uids, nil
+}
+
+// insertRows validates all tasks before it inserts any, and returns their uids.
+func (c *Client) insertRows(ctx context.Context, insert outboxInsert, specs []*pb.TaskSpec) ([]string, error) {
+	if len(specs) == 0 {
+		return nil, nil
+	}
+	uids := make([]string, len(specs))
+	_, err := c.enqueue(ctx, specs, func(c *Client, ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
+		rows := make([]outboxRow, len(specs))
 		for i, spec := range specs {
 			options, err := outboxOptions(spec)
 			if err != nil {
 				return nil, ofTask(err, i)
 			}
-			uid := newUUID()
-			if i == 0 {
-				first = uid
-			}
-			if c.backend != nil {
-				_, err = c.enqueueOffline(ctx, specs[i:i+1])
-			} else {
-				payload := spec.Payload
-				if payload == nil {
-					payload = []byte{} // drivers store nil as NULL
-				}
-				// The options are a string, because without prepared statements pgx sends []byte as bytea.
-				err = tx.Exec(ctx, statement, uid, spec.Queue, spec.Type, payload, options)
-			}
-			if err != nil {
-				return nil, err
-			}
+			uids[i] = newUUID()
+			rows[i] = outboxRow{uids[i], spec.Queue, spec.Type, spec.Payload, options}
 		}
-		return make([]Enqueued, len(specs)), nil
+		if c.backend != nil {
+			return nil, c.enqueueRowsOffline(ctx, specs, uids)
+		}
+		return nil, insert.run(ctx, rows)
 	})
-	if err != nil {
-		return "", err
-	}
-	return first, nil
+	return uids, err
 }
 
-// newUUID returns a version 4 UUID.
+// newUUID returns a version 7 UUID, which starts with the time in milliseconds.
 func newUUID() string {
 	var id [16]byte
-	_, _ = rand.Read(id[:]) // never fails
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
+	binary.BigEndian.PutUint64(id[:], uint64(time.Now().UnixMilli())<<16)
+	_, _ = rand.Read(id[6:]) // never fails
+	id[6], id[8] = id[6]&0x0f|0x70, id[8]&0x3f|0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 
@@ -71,7 +133,7 @@ func outboxOptions(spec *pb.TaskSpec) (string, error) {
 	case len(spec.Tags) > 15:
 		return "", invalid("tags", "must be at most 15, because the row's uid becomes a tag")
 	case len(spec.Payload) > 16<<20:
-		return "", invalid("payload", "must be at most 16 MiB, got %d bytes", len(spec.Payload))
+		return "", invalid("payload", "must be at most 16 MiB, got %d bytes; pass large data with penstock.WithFile", len(spec.Payload))
 	}
 	if err := checkWithSteps(spec); err != nil {
 		return "", err

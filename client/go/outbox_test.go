@@ -6,6 +6,7 @@ import (
 	"errors"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -50,7 +51,7 @@ func TestOutboxRowHasTheTaskAfterMiddleware(t *testing.T) {
 	if !strings.Contains(recorded.statement, " `Shop`.`order` ") || !slices.Equal(recorded.args[:3], []any{uid, "q", "t"}) {
 		t.Errorf("got %+v", recorded)
 	}
-	if !regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`).MatchString(uid) {
+	if !regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`).MatchString(uid) {
 		t.Errorf("%s is not a UUID", uid)
 	}
 	options := strings.ReplaceAll(recorded.args[4].(string), " ", "")
@@ -109,5 +110,77 @@ func TestOutboxIsReplacedByATestQueue(t *testing.T) {
 	queue.AssertEnqueued(SendWelcome.With(Welcome{To: "ada"}))
 	if strings.Contains(recorded.statement, "penstock_outbox") {
 		t.Error("a row was inserted")
+	}
+}
+
+func TestOutboxInsertsManyRowsWithinTheLimitsOfDrivers(t *testing.T) {
+	client := penstocktest.Start(t).Client()
+	for _, test := range []struct {
+		dialect    penstock.Dialect
+		inputs     []string
+		statements int
+		lastValue  string
+	}{
+		{penstock.Postgres, numerals(2002), 3, "$5), ($6, $7, $8, $9, $10)"},
+		{penstock.SQLite, numerals(200), 2, "VALUES (?, ?, ?, ?, ?)"},
+		{penstock.MySQL, slices.Repeat([]string{strings.Repeat("x", 400_000)}, 4), 2, "VALUES (?, ?, ?, ?, ?), (?, ?, ?, ?, ?)"},
+		{penstock.MySQL, nil, 0, ""},
+	} {
+		statements, last, inserted := 0, "", []string(nil)
+		tx := penstock.Tx{Dialect: test.dialect, Exec: func(_ context.Context, statement string, args ...any) error {
+			statements, last = statements+1, statement
+			for row := range slices.Chunk(args, 5) {
+				if string(row[3].([]byte)) != strconv.Quote(test.inputs[len(inserted)]) {
+					t.Errorf("row %d is out of order", len(inserted))
+				}
+				inserted = append(inserted, row[0].(string))
+			}
+			return nil
+		}}
+		uids := must(SendDigest.EnqueueAllIn(t.Context(), client, tx, slices.Values(test.inputs)))(t)
+		if !slices.Equal(uids, inserted) || len(uids) != len(test.inputs) || statements != test.statements || !strings.HasSuffix(last, test.lastValue) {
+			t.Errorf("got %d uids after %d statements, the last being %.200s", len(uids), statements, last)
+		}
+	}
+	recorded, tasks := &recordingTx{}, append(slices.Repeat([]penstock.NewTask{SendDigest.With("")}, 300), SendDigest.With("", penstock.Priority(10)))
+	_, err := client.EnqueueAllIn(t.Context(), penstock.SQLTx(recorded, penstock.SQLite), slices.Values(tasks))
+	if err == nil || !strings.Contains(err.Error(), "tasks[300].priority") || recorded.statement != "" {
+		t.Errorf("got %v after %.100q", err, recorded.statement)
+	}
+}
+
+func TestOutboxUIDsAreTaskIDsInATestQueue(t *testing.T) {
+	queue, ctx, tx := penstocktest.NewQueue(t, penstocktest.QueueOptions{}), t.Context(), penstock.SQLTx(&recordingTx{}, penstock.SQLite)
+	client, worker := queue.Client(), penstock.NewWorker(penstock.WorkerOptions{})
+	SendWelcome.Handle(worker, sendWelcome)
+	queue.Work(worker)
+	uid := must(SendWelcome.EnqueueIn(ctx, client, tx, Welcome{To: "ada"}))(t)
+	others := must(SendWelcome.EnqueueAllIn(ctx, client, tx, slices.Values([]Welcome{{To: "bob"}, {To: "eve"}})))(t)
+	must(client.Cancel(ctx, others[0], ""))(t)
+	if _, err := SendWelcome.WaitAll(ctx, client, others); !errors.Is(err, penstock.ErrState) {
+		t.Errorf("before the tasks have run: got %v", err)
+	}
+	queue.RunUntilIdle()
+	got, outcomes := must(SendWelcome.Result(ctx, client, uid))(t), must(SendWelcome.WaitAll(ctx, client, others))(t)
+	if got != "sent to ada" || !errors.Is(outcomes[0].Err, penstock.ErrCancelled) || outcomes[1].Value != "sent to eve" {
+		t.Errorf("got %q and %+v", got, outcomes)
+	}
+}
+
+func TestOutboxUIDCanBeAwaitedBeforeTheRelayRuns(t *testing.T) {
+	broker, ctx, recorded := penstocktest.Start(t), t.Context(), &recordingTx{}
+	client, worker := broker.Client(), penstock.NewWorker(penstock.WorkerOptions{})
+	SendWelcome.Handle(worker, sendWelcome)
+	broker.Work(worker)
+	uid := must(SendWelcome.EnqueueIn(ctx, client, penstock.SQLTx(recorded, penstock.SQLite), Welcome{To: "ada"}))(t)
+	early, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+	defer cancel()
+	if _, err := SendWelcome.Result(early, client, uid); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("before the relay: got %v", err)
+	}
+	row := map[string]any{"queue": recorded.args[1], "type": recorded.args[2], "payload": recorded.args[3]}
+	must(client.Call(ctx, "SourceService.AdvanceCursor", map[string]any{"queue": "mail", "name": "outbox", "tasks": []any{row}, "uids": []string{uid}}))(t)
+	if got, err := SendWelcome.Result(ctx, client, uid); got != "sent to ada" {
+		t.Errorf("got %q, %v", got, err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"fmt"
 	"regexp"
 	"strings"
 )
@@ -50,20 +51,73 @@ func withoutResult[T any](run func(context.Context, string, ...any) (T, error)) 
 
 var outboxTable = regexp.MustCompile(`^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,55}$`)
 
-func (tx Tx) statement() (string, error) {
-	table, quote, placeholders := cmp.Or(tx.Table, "penstock_outbox"), `"`, "?, ?, ?, ?, ?"
+// An outboxInsert writes rows to the outbox table of a valid Tx.
+type outboxInsert struct {
+	Tx
+	prefix string // of each statement
+}
+
+type outboxRow struct {
+	uid, queue, taskType string
+	payload              []byte
+	options              string // because without prepared statements pgx sends []byte as bytea
+}
+
+const (
+	outboxColumns       = 5
+	sqliteParametersMax = 999 // before version 3.32
+)
+
+func (tx Tx) insert() (outboxInsert, error) {
+	table, quote := cmp.Or(tx.Table, "penstock_outbox"), `"`
 	switch {
 	case !outboxTable.MatchString(table):
-		return "", invalid("Table", "must be [SCHEMA.]NAME, of letters, digits and underscores, with at most 56 in NAME, got %q", table)
+		return outboxInsert{}, invalid("Table", "must be [SCHEMA.]NAME, of letters, digits and underscores, with at most 56 in NAME, got %q", table)
 	case tx.Exec == nil:
-		return "", invalid("Exec", "is required; create the Tx with SQLTx or PgxTx")
-	case tx.Dialect == Postgres:
-		placeholders = "$1, $2, $3, $4, $5"
+		return outboxInsert{}, invalid("Exec", "is required; create the Tx with SQLTx or PgxTx")
 	case tx.Dialect == MySQL:
 		quote = "`"
-	case tx.Dialect != SQLite:
-		return "", invalid("Dialect", "must be Postgres, MySQL or SQLite, got %d", tx.Dialect)
+	case tx.Dialect != SQLite && tx.Dialect != Postgres:
+		return outboxInsert{}, invalid("Dialect", "must be Postgres, MySQL or SQLite, got %d", tx.Dialect)
 	}
 	name := quote + strings.ReplaceAll(table, ".", quote+"."+quote) + quote
-	return "INSERT INTO " + name + " (uid, queue, type, payload, options) VALUES (" + placeholders + ")", nil
+	return outboxInsert{tx, "INSERT INTO " + name + " (uid, queue, type, payload, options) VALUES "}, nil
+}
+
+// run inserts rows in order, with statements that stay within the limits on parameters and packets.
+func (o outboxInsert) run(ctx context.Context, rows []outboxRow) error {
+	rowsMax := batchTasksMax
+	if o.Dialect == SQLite {
+		rowsMax = sqliteParametersMax / outboxColumns
+	}
+	for len(rows) > 0 {
+		var args []any
+		count, bytes := 0, 0
+		for _, row := range rows[:min(len(rows), rowsMax)] {
+			bytes += len(row.uid) + len(row.queue) + len(row.taskType) + len(row.payload) + len(row.options)
+			if count > 0 && bytes > batchBytesMax {
+				break
+			}
+			if row.payload == nil {
+				row.payload = []byte{} // drivers store nil as NULL
+			}
+			args, count = append(args, row.uid, row.queue, row.taskType, row.payload, row.options), count+1
+		}
+		if err := o.Exec(ctx, o.statement(count), args...); err != nil {
+			return err
+		}
+		rows = rows[count:]
+	}
+	return nil
+}
+
+func (o outboxInsert) statement(rows int) string {
+	values := make([]string, rows)
+	for i := range values {
+		values[i] = "(?, ?, ?, ?, ?)"
+		if n := i * outboxColumns; o.Dialect == Postgres {
+			values[i] = fmt.Sprintf("($%d, $%d, $%d, $%d, $%d)", n+1, n+2, n+3, n+4, n+5)
+		}
+	}
+	return o.prefix + strings.Join(values, ", ")
 }

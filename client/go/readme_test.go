@@ -39,7 +39,7 @@ func TestTheReadmeHasTheseExamples(t *testing.T) {
 	for _, page := range pages {
 		readme = append(readme, must(os.ReadFile(page))(t)...)
 	}
-	for _, file := range []string{"readme_test.go", "docs_test.go", "docs_workflows_test.go", "cache_test.go", "spool_test.go", "breaker_test.go", "outbox_test.go", "output_test.go"} {
+	for _, file := range []string{"readme_test.go", "docs_test.go", "docs_workflows_test.go", "cache_test.go", "spool_test.go", "breaker_test.go", "outbox_test.go", "output_test.go", "files_test.go", "enqueue_all_test.go"} {
 		source = append(source, must(os.ReadFile(file))(t)...)
 	}
 	flat := func(text string) string { return regexp.MustCompile(`(?m)^\s+`).ReplaceAllString(text, "") }

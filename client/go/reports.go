@@ -11,7 +11,7 @@ import (
 	"penstock.internal/penstock/internal/session"
 )
 
-var errRunEnded = &Error{Message: "the attempt has ended; emit output and report costs before the handler returns", code: codes.FailedPrecondition, kind: ErrState}
+var errRunEnded = &Error{Message: "the attempt has ended; emit output, use files and report costs before the handler returns", code: codes.FailedPrecondition, kind: ErrState}
 
 // runReports are the output and costs of a run. They use their own RPCs, and must reach the broker before the outcome.
 type runReports struct {
@@ -30,10 +30,13 @@ func (r *runReports) end(err error) (*runOutput, *costReporter) {
 	return r.output.Load(), r.costs
 }
 
-func (r *runReports) hasEnded() bool {
+func (r *runReports) hasEnded() bool { return r.endedWith() != nil }
+
+// endedWith returns nil until end is called.
+func (r *runReports) endedWith() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ended != nil
+	return r.ended
 }
 
 // abortReports ends all waits of a run whose outcome no longer counts. The core calls it under the worker's lock.

@@ -104,13 +104,21 @@ func scheduleOf(schedule *pb.Schedule, err error) (*Schedule, error) {
 	return made, nil
 }
 
+func scheduledSpec(task NewTask) (*pb.TaskSpec, error) {
+	spec, err := task.spec()
+	if err == nil && hasFiles(spec) {
+		return nil, invalid("files", "are not allowed in a schedule; let the handler load the data")
+	}
+	return spec, err
+}
+
 func (s NewSchedule) write() (*pb.Schedule, error) {
 	made := &pb.Schedule{}
 	err := shape.Write(s, made)
 	if err != nil {
 		return nil, invalid("schedule", "%v", err)
 	}
-	if made.Task, err = s.Task.spec(); err != nil {
+	if made.Task, err = scheduledSpec(s.Task); err != nil {
 		return nil, err
 	}
 	// The broker accepts StartWithin only on the schedule, but a Definition sets it on the task.
@@ -137,7 +145,7 @@ func (s Schedules) Update(ctx context.Context, name string, change ScheduleChang
 	request.Name, request.UpdateMask = name, mergeMask(change.Reset, "times", "task")
 	if change.Task != nil {
 		var err error
-		if request.Task, err = change.Task.spec(); err != nil {
+		if request.Task, err = scheduledSpec(*change.Task); err != nil {
 			return nil, err
 		}
 		request.StartWithin, request.Task.StartWithin = orDefault(request.StartWithin, request.Task.StartWithin), nil

@@ -22,6 +22,8 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 	}{
 		{TaskInfo{}, &pb.Task{}, "payload_preview payload_size run_duration"}, // for SearchTasks, an operator call
 		{ResultLink{}, &pb.CreateResultLinkResponse{}, ""},
+		{File{}, &pb.TaskFile{}, ""},
+		{FileLink{}, &pb.CreateFileLinkResponse{}, ""},
 		{StreamLink{}, &pb.CreateStreamLinkResponse{}, ""},
 		{TaskSpec{}, &pb.TaskSpec{}, "signal"}, // input only
 		{TaskParent{}, &pb.TaskParent{}, ""},

@@ -3,6 +3,7 @@ package penstock
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,7 +53,7 @@ func (c *Client) checkSpool() error {
 
 // EnqueueOrSpool is EnqueueTask with a fallback. If no broker responds within SpoolTimeout, or earlier tasks are still in
 // the spool, it syncs the task to SpoolDir and sets Enqueued.Spooled. Any client of that directory delivers the tasks
-// later, in order. The call fails with ErrLimit if the spool or its disk is full.
+// later, in order. The call fails with ErrLimit if the spool or its disk is full. A task with files is never spooled.
 func (c *Client) EnqueueOrSpool(ctx context.Context, task NewTask) (Enqueued, error) {
 	if c.backend != nil {
 		return c.EnqueueTask(ctx, task)
@@ -64,6 +65,9 @@ func (c *Client) EnqueueOrSpool(ctx context.Context, task NewTask) (Enqueued, er
 }
 
 func (c *Client) sendOrSpool(ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
+	if slices.ContainsFunc(specs, hasFiles) {
+		return c.sendOnStream(ctx, specs)
+	}
 	// The broker would reject a spooled task only after the call has returned.
 	for i, spec := range specs {
 		if err := checkSpec(spec); err != nil {

@@ -57,6 +57,7 @@ type Task struct {
 	Group        string
 	Parent       *TaskParent // nil unless a workflow enqueued the task
 	Payload      Payload
+	Files        map[string]File // the input files by name; see Open
 	// Checkpoint is what an attempt before this one saved last; LoadCheckpoint reads it.
 	Checkpoint []byte
 
@@ -82,6 +83,9 @@ func newTask(worker *Worker, run *session.Run) *Task {
 		Payload: Payload{spec.Payload, spec.ContentType}, Checkpoint: delivery.Checkpoint, Parent: parentOf(spec),
 		worker: worker, run: run, next: slices.Clip(delivery.FollowUps), stored: len(delivery.FollowUps),
 		repeatable: delivery.FollowUps,
+	}
+	if len(spec.Files) > 0 {
+		task.Files = filesByName(spec.Files)
 	}
 	for _, followUp := range delivery.FollowUps {
 		task.bytes += proto.Size(followUp)
@@ -287,10 +291,10 @@ func (t *Task) appendFollowUp(spec *pb.TaskSpec) error {
 	}
 	size := proto.Size(spec)
 	if len(t.next)-len(t.repeatable) >= nextTasksMax {
-		return overLimit("a handler can enqueue at most %d tasks; let one of them enqueue the rest, or use a Client", nextTasksMax)
+		return overLimit("a handler can enqueue at most %d tasks; for more, use penstock.Map or Client.EnqueueAll", nextTasksMax)
 	}
 	if t.bytes+size > nextBytesMax {
-		return overLimit("a handler can enqueue at most %d bytes of tasks; store large data elsewhere and enqueue a reference, or use a Client", nextBytesMax)
+		return overLimit("a handler can enqueue at most %d bytes of tasks; use penstock.Map or Client.EnqueueAll, or pass large data as a File from Task.Attach", nextBytesMax)
 	}
 	t.next = append(t.next, spec)
 	t.bytes += size

@@ -95,6 +95,7 @@ type TaskSpec struct {
 	Parent          *TaskParent   // nil unless a workflow enqueued the task
 	Cache           *CachePolicy
 	NamedCosts      map[string]int64
+	Files           []File // the inputs
 }
 
 // A TaskFailure is why an attempt failed.
@@ -171,6 +172,7 @@ type TaskInfo struct {
 
 	Release string        // to which an unfinished or dead durable handler is pinned
 	Stop    *WorkflowStop // nil unless a durable handler is stopped
+	Files   []File        // the outputs of a completed task; omitted in lists
 }
 
 // A WorkflowStop says why a worker's code cannot continue a durable handler. The workflow keeps its steps and children.
@@ -254,7 +256,7 @@ type TaskLog struct {
 
 // A TaskFilter names tasks: those that everything that is set fits.
 type TaskFilter struct {
-	Queue           string // required
+	Queue           string // a list without it covers all queues; required otherwise
 	States          []State
 	Type            string
 	Tag             string

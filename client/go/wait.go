@@ -101,9 +101,27 @@ func (c *Client) waitFor(ctx context.Context, request *pb.WaitTaskRequest) (*Tas
 	if c.backend != nil {
 		return c.waitOffline(ctx, request)
 	}
+	for {
+		response := &pb.WaitTaskResponse{}
+		subject := func() string { return "task " + orDefault(request.TaskId, "by unique key") }
+		if err := c.longCall(ctx, "TaskService/WaitTask", request, response, subject); err != nil {
+			return nil, err
+		}
+		if response.Finished || request.UntilFailure && slices.ContainsFunc(response.Task.GetAttempts(), isFailed) {
+			return taskInfo(response.Task), nil
+		}
+		request = &pb.WaitTaskRequest{TaskId: response.Task.GetTaskId(), Timeout: durationpb.New(waitPiece), UntilFailure: request.UntilFailure}
+	}
+}
+
+// longCall makes a call that lasts at most waitPiece, and retries it until the context ends. subject names what it waits for.
+func (c *Client) longCall(ctx context.Context, method string, request, response proto.Message, subject func() string) error {
+	if c.backend != nil {
+		return c.invoke(ctx, method, request, response, false)
+	}
 	connection, err := c.waits.take()
 	if err != nil {
-		return nil, c.errorOf(err)
+		return c.errorOf(err)
 	}
 	defer c.waits.give(connection)
 	ctx, cancel := c.scope(ctx)
@@ -112,30 +130,24 @@ func (c *Client) waitFor(ctx context.Context, request *pb.WaitTaskRequest) (*Tas
 	var search rpc.Search
 	route := connection.channel.Route
 	for failures := 0; ; {
-		response := &pb.WaitTaskResponse{}
 		piece, cancel := context.WithTimeout(ctx, waitPiece+2*time.Second)
-		turn, err := connection.channel.Invoke(piece, "TaskService/WaitTask", request, response)
+		turn, err := connection.channel.Invoke(piece, method, request, response)
 		cancel()
-		if err == nil && (response.Finished || request.UntilFailure && slices.ContainsFunc(response.Task.GetAttempts(), isFailed)) {
-			return taskInfo(response.Task), nil
-		}
 		if err == nil {
-			request = &pb.WaitTaskRequest{TaskId: response.Task.GetTaskId(), Timeout: durationpb.New(waitPiece), UntilFailure: request.UntilFailure}
-			failures, search = 0, rpc.Search{}
-			continue
+			return nil
 		}
 		if ctx.Err() != nil {
-			text := fmt.Sprintf("timed out waiting for task %s", orDefault(request.TaskId, "by unique key"))
+			text := "timed out waiting for " + subject()
 			if last != nil {
 				text += ": " + status.Convert(rpc.Explain(c.options, last, nil)).Message()
 			}
-			return nil, c.errorOf(status.Error(status.FromContextError(ctx.Err()).Code(), text))
+			return c.errorOf(status.Error(status.FromContextError(ctx.Err()).Code(), text))
 		}
 		// The broker restarts, the way to it is broken, or it says when to come back.
 		asked, refused := rpc.RetryAfter(err)
 		code := status.Code(err)
 		if !refused && code != codes.Unavailable && code != codes.DeadlineExceeded || c.options.FailFast && (code != codes.Unavailable || search.TriedAll(route, turn)) {
-			return nil, c.errorOf(rpc.Explain(c.options, err, nil))
+			return c.errorOf(rpc.Explain(c.options, err, nil))
 		}
 		last = err
 		failures++

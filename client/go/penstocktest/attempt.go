@@ -37,16 +37,20 @@ type Reported struct {
 	Log        []string
 	Output     []json.RawMessage // without the items of retried step bodies
 	Costs      map[string]int64  // the totals
+	Files      map[string][]byte // the attached files by name
 }
 
 // NewAttempt creates a fake handler context for a task. It needs neither a broker nor a worker.
 func NewAttempt(tb testing.TB, newTask penstock.NewTask) *Attempt {
 	tb.Helper()
-	spec, err := library.Encode(newTask)
+	id, store := rand.Text(), newStore(false)
+	spec, err := library.Encode(newTask, store)
+	if err == nil {
+		err = store.checkFiles(spec.Files...)
+	}
 	if err != nil {
 		tb.Fatal(err)
 	}
-	id, store := rand.Text(), newStore(false)
 	store.byID[id] = &task{Task: &pb.Task{TaskId: id, Spec: spec}}
 	ctx, cancel, take := library.NewTask(tb.Context(), &pb.Delivery{
 		TaskId: id, FencingToken: 1, Attempt: 1, MaxAttempts: maxAttempts(spec),
@@ -57,7 +61,7 @@ func NewAttempt(tb testing.TB, newTask penstock.NewTask) *Attempt {
 	return attempt
 }
 
-// Reported returns the handler's progress, checkpoint, log, output and costs so far.
+// Reported returns the handler's progress, checkpoint, log, output, costs and files so far.
 func (a *Attempt) Reported() Reported {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -80,5 +84,6 @@ func (a *Attempt) Reported() Reported {
 	reported := a.reported
 	reported.Costs = costs
 	a.store.copyOutput(a.id, &reported)
+	a.store.copyFiles(a.id, &reported)
 	return reported
 }

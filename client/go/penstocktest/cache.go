@@ -17,7 +17,12 @@ import (
 
 // baseKeyOf hashes the same fields as the broker, but to a different value.
 func baseKeyOf(spec *pb.TaskSpec) string {
-	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", spec.Type, spec.Group, spec.Payload))
+	var inputs []string
+	for _, file := range spec.Files {
+		inputs = append(inputs, fmt.Sprintf("%q %q %s", file.Name, file.ContentType, file.Sha256))
+	}
+	slices.Sort(inputs)
+	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", spec.Type, spec.Group, inputs, spec.Payload))
 	return cmp.Or(spec.Cache.GetKey(), fmt.Sprintf("%x", hash))
 }
 

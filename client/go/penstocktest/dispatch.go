@@ -102,6 +102,7 @@ func (s *store) apply(request *pb.WorkRequest) error {
 	for _, report := range request.ProgressReports {
 		if t := s.byID[report.TaskId]; report.Checkpoint != nil && report.FencingToken != t.writer {
 			t.Checkpoint, t.followUps = report.Checkpoint, report.FollowUps
+			t.keepFiles("")
 		}
 	}
 	for _, report := range request.LogReports {
@@ -131,6 +132,7 @@ func (s *store) apply(request *pb.WorkRequest) error {
 }
 
 func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
+	t.settleFiles(outcome.GetCompleted() != nil)
 	t.awaited = outcome.GetSnoozed().GetSteps()
 	if t.wakes = len(t.awaited) > 0; t.wakes {
 		t.State, t.suspended = pb.TaskState_TASK_STATE_BLOCKED, proto.Uint32(t.sequence)

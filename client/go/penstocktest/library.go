@@ -13,7 +13,8 @@ var library = bridge.Library.(interface {
 	Connect(getenv func(string) string) (*penstock.Client, error)
 	Start(worker *penstock.Worker, getenv func(string) string) error
 
-	Encode(task penstock.NewTask) (*pb.TaskSpec, error)
+	// Encode uploads the task's files to the backend.
+	Encode(task penstock.NewTask, backend bridge.Backend) (*pb.TaskSpec, error)
 	NewClient(backend bridge.Backend) *penstock.Client
 	NewRunner(ctx context.Context, worker *penstock.Worker, backend bridge.Backend) (bridge.Runner, error)
 	// NewTask returns a handler's context, its cancel function, and a function that takes the reports since its last call.

@@ -51,6 +51,7 @@ func (t *task) write(write *pb.OutputWrite) {
 		t.kept, t.keepThrough = t.point, t.OutputEntries
 	case *pb.OutputWrite_Checkpoint:
 		t.Checkpoint, t.followUps, t.keepThrough = action.Checkpoint, write.FollowUps, t.OutputEntries
+		t.keepFiles("")
 	case *pb.OutputWrite_RestartStep:
 		t.restart(t.OutputEntries, false, func(step string) bool { return step == action.RestartStep })
 	}

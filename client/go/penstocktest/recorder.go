@@ -3,6 +3,7 @@ package penstocktest
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -30,10 +31,10 @@ func (r recorder) Enqueued() []penstock.TaskSpec {
 }
 
 // AssertEnqueued fails the test unless a task with this queue, type, payload and options was enqueued. The task may have
-// further options and headers.
+// further options, headers and files. Files match by name and checksum.
 func (r recorder) AssertEnqueued(task penstock.NewTask) {
 	r.tb.Helper()
-	want, err := library.Encode(task)
+	want, err := library.Encode(task, newStore(false))
 	if err != nil {
 		r.tb.Fatal(err)
 	}
@@ -60,8 +61,11 @@ func matches(got, want *pb.TaskSpec) bool {
 		merged.ResultRetention = nil
 	}
 	proto.Merge(merged, want)
-	merged.Payload = got.Payload
-	return proto.Equal(merged, got) && reflect.DeepEqual(payloadOf(got), payloadOf(want))
+	merged.Payload, merged.Files = got.Payload, got.Files
+	isMissing := func(file *pb.TaskFile) bool {
+		return !slices.ContainsFunc(got.Files, func(other *pb.TaskFile) bool { return other.Name == file.Name && other.Sha256 == file.Sha256 })
+	}
+	return proto.Equal(merged, got) && !slices.ContainsFunc(want.Files, isMissing) && reflect.DeepEqual(payloadOf(got), payloadOf(want))
 }
 
 // payloadOf makes the order of JSON keys irrelevant.

@@ -150,6 +150,7 @@ func (s *store) applyStep(t *task, request *pb.ApplyStepRequest) error {
 		one.Kind, one.State, one.once = pb.StepKind_STEP_KIND_RUN, stepPending, action.Start.Once
 	case *pb.ApplyStepRequest_Run_:
 		one.storeRun(action.Run)
+		t.settleStepFiles(one.Name, action.Run.Error != nil)
 		one.EndTime = s.now()
 		one.StartTime = timestamppb.New(one.EndTime.AsTime().Add(-action.Run.Duration.AsDuration()))
 	case *pb.ApplyStepRequest_Select_:

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"penstock.internal/penstock/internal/bridge"
+	"penstock.internal/penstock/internal/enqueue"
 	"penstock.internal/penstock/internal/pb"
 )
 
@@ -39,6 +40,7 @@ type store struct {
 	tasks    []*task // in the order of their enqueue
 	open     []*task // the unfinished ones
 	byID     map[string]*task
+	contents map[string]*content // by file ID
 	runners  []bridge.Runner
 	token    uint64
 }
@@ -50,13 +52,16 @@ type task struct {
 	firstDue, due time.Duration // on the scale of store.advanced, so that real time decides nothing
 	log           []*pb.LogLine
 	followUps     []*pb.TaskSpec // of the checkpoint
-	completed     time.Duration  // on the same scale
-	cacheKey      string         // empty without a cache, and after an invalidation
+	attached      []*attachment
+	completed     time.Duration // on the same scale
+	cacheKey      string        // empty without a cache, and after an invalidation
 }
 
 func (t *task) finished() bool { return t.EndTime != nil }
 
-func newStore(inline bool) *store { return &store{inline: inline, byID: map[string]*task{}} }
+func newStore(inline bool) *store {
+	return &store{inline: inline, byID: map[string]*task{}, contents: map[string]*content{}}
+}
 
 func (s *store) now() *timestamppb.Timestamp { return timestamppb.New(time.Now().Add(s.advanced)) }
 
@@ -71,8 +76,8 @@ func (s *store) specs() []*pb.TaskSpec {
 }
 
 func (s *store) Enqueue(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
-	if size := proto.Size(&pb.EnqueueManyRequest{Tasks: specs}); size > messageBytesMax {
-		return nil, status.Errorf(codes.InvalidArgument, "the tasks have %d bytes, but the default limits.message is %d; enqueue fewer at once", size, messageBytesMax)
+	if err := enqueue.CheckSize(len(specs), proto.Size(&pb.EnqueueStreamRequest{Tasks: specs}), messageBytesMax); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	results, err := s.add(specs)
@@ -95,7 +100,10 @@ func (s *store) add(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
 			return nil, bridge.Unsupported("WithSignal")
 		}
 		if len(spec.Payload) > payloadBytesMax {
-			return nil, bridge.Unsupported("payloads above the default limits.payload of 1 MiB")
+			return nil, overLimit("limits.payload", "the payload has %d bytes, but the default limits.payload is %d; pass large data as a file", len(spec.Payload), payloadBytesMax)
+		}
+		if err := s.checkFiles(spec.Files...); err != nil {
+			return nil, err
 		}
 		holder, err := holderOfKey(tasks, spec)
 		if err != nil {
@@ -127,6 +135,7 @@ func (s *store) add(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
 	for _, added := range tasks[len(s.tasks):] {
 		s.byID[added.TaskId] = added
 		s.open = append(s.open, added)
+		s.useFiles(added.Spec.Files...)
 	}
 	s.tasks = tasks
 	return results, nil
@@ -210,7 +219,14 @@ func (s *store) Call(method string, request, response proto.Message) error {
 		}
 		return err
 	}
+	if strings.HasPrefix(method, "FileService/") {
+		return s.callFiles(method, request, response)
+	}
 	switch request := request.(type) {
+	case *pb.WaitTasksRequest:
+		return s.waitTasks(request, response.(*pb.WaitTasksResponse))
+	case *pb.SearchTasksRequest:
+		return s.search(request, response.(*pb.SearchTasksResponse))
 	case *pb.EmitRequest:
 		s.emit(request, response.(*pb.EmitResponse))
 		return nil

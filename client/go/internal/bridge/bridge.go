@@ -15,6 +15,8 @@ var Library any
 // A Backend replaces the broker of a client. Its errors are gRPC statuses.
 type Backend interface {
 	Enqueue(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error)
+	// EnqueueRows stands for an outbox table and its relay.
+	EnqueueRows(specs []*pb.TaskSpec, uids []string) error
 	Call(method string, request, response proto.Message) error
 }
 

@@ -48,6 +48,12 @@ var calls = map[string]call{
 	"enqueue_many": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.EnqueueMany(ctx, tasksOf(r["tasks"])))
 	},
+	"enqueue_all": enqueueAll,
+	"wait_all":    waitAll,
+	"download":    download,
+	"file_link": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return shown(c.FileLink(ctx, text(r, "task_id"), text(r, "name"), 0))
+	},
 	"call": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return c.Call(ctx, text(r, "method"), r["request"])
 	},

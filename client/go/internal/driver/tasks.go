@@ -22,7 +22,7 @@ func payloadOf(from object, field string) any {
 
 func taskOf(spec object) penstock.NewTask {
 	if spec["workflow"] != nil {
-		return definitionOf(spec).With(payloadOf(spec, "payload"))
+		return definitionOf(spec).With(payloadOf(spec, "payload"), fileOptionsOf(spec)...)
 	}
 	return penstock.NewTask{
 		Queue: get(spec, "queue", ""), Type: get(spec, "type", ""), Payload: payloadOf(spec, "payload"), Options: optionsOf(spec, false),
@@ -54,6 +54,8 @@ func optionsOf(spec object, update bool) []penstock.TaskOption {
 				add(penstock.NewPayload(payloadOf(spec, "payload")))
 			}
 		case "type", "workflow":
+		case "files":
+			options = append(options, fileOptionsOf(spec)...)
 		case "content_type":
 			contentType = true // after the payload, which says what it is
 		case "headers":

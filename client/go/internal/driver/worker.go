@@ -30,6 +30,9 @@ type run struct {
 	steps  []any // to execute after the end
 	result any
 	err    error
+
+	attached sync.Map // penstock.File by name
+	values   sync.Map // by the name of their step
 }
 
 // begin numbers the runs of tasks that begin together. They have one list of orders.
@@ -90,7 +93,7 @@ func (r *runs) play(ctx context.Context, worker string, runs []*run, batch bool)
 		for _, run := range runs {
 			if run.number == get(order, "run", 0) {
 				before := run.ended
-				r.driver.answer(order, func() (any, error) { return object{}, run.obey(order) })
+				r.driver.answer(order, func() (any, error) { return run.answer(order) })
 				if run.ended && !before {
 					left--
 				}
@@ -129,7 +132,7 @@ func (r *run) show(worker string) any {
 		"fencing_token": task.FencingToken, "checkpoint": show(checkpoint),
 		"spec": show(penstock.TaskSpec{
 			Queue: task.Queue, Type: task.Type, Payload: task.Payload.Bytes, ContentType: task.Payload.ContentType,
-			Headers: task.Headers, Tags: task.Tags, Key: task.Key, Group: task.Group, Parent: task.Parent,
+			Headers: task.Headers, Tags: task.Tags, Key: task.Key, Group: task.Group, Parent: task.Parent, Files: r.inputs(),
 		}),
 	}
 	if tenant := r.ctx.Value(tenantKey{}); tenant != nil {
@@ -139,6 +142,17 @@ func (r *run) show(worker string) any {
 		out["time_left"] = time.Until(deadline).Seconds()
 	}
 	return out
+}
+
+// answer carries out an order, and returns its value.
+func (r *run) answer(order object) (any, error) {
+	switch order["do"] {
+	case "read_file":
+		return r.readFile(text(order, "name"))
+	case "attach":
+		return shown(r.attach(r.ctx, order["source"].(object)))
+	}
+	return object{}, r.obey(order)
 }
 
 // obey carries out an order on the handler's goroutine.
@@ -167,6 +181,8 @@ func (r *run) obey(order object) error {
 		r.ended = true
 		if order["outcome"] == "steps" {
 			r.steps = order["steps"].([]any)
+		} else if file, found := r.attached.Load(order["returns_file"]); found {
+			r.result = file
 		} else {
 			r.result, r.err = outcomeOf(order)
 		}

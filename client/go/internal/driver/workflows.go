@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,9 @@ func (r *run) runSteps(ctx context.Context, steps []any) ([]any, error) {
 			value = "interrupted"
 		default:
 			return nil, err
+		}
+		if name := cmp.Or(text(step, "run"), text(step, "call")); name != "" {
+			r.values.Store(name, value)
 		}
 		values = append(values, value)
 	}
@@ -60,7 +64,7 @@ func (r *run) runStep(ctx context.Context, step object) (any, error) {
 		return value, err
 	case step["call"] != nil:
 		spec := step["task"].(object)
-		return penstock.Call(ctx, text(step, "call"), definitionOf(spec), payloadOf(spec, "payload"))
+		return penstock.Call(ctx, text(step, "call"), definitionOf(spec), payloadOf(spec, "payload"), r.childFiles(spec)...)
 	case step["map"] != nil:
 		return r.runMap(ctx, step)
 	case step["patched"] != nil:
@@ -98,6 +102,13 @@ func (r *run) runBody(ctx context.Context, step object) (any, error) {
 		if err := r.reportCosts(step, "costs"); err != nil {
 			return nil, err
 		}
+		result := step["json"]
+		if source, ok := step["attach"].(object); ok {
+			var err error
+			if result, err = r.attach(ctx, source); err != nil {
+				return nil, err
+			}
+		}
 		r.emit("step", step["run"])
 		time.Sleep(get(step, "seconds", time.Duration(0)))
 		if executions++; step["error"] != nil && executions <= get(step, "failures", executions) {
@@ -107,7 +118,7 @@ func (r *run) runBody(ctx context.Context, step object) (any, error) {
 			}
 			return nil, err
 		}
-		return step["json"], nil
+		return result, nil
 	}
 	if step["type"] != "int" {
 		return penstock.Step(ctx, text(step, "run"), body, options)
@@ -135,7 +146,7 @@ func (r *run) runMap(ctx context.Context, step object) (any, error) {
 			}
 		}
 	}
-	options := penstock.MapOptions{MaxFailures: get(step, "max_failures", 0)}
+	options := penstock.MapOptions{MaxFailures: get(step, "max_failures", 0), TaskOptions: r.childFiles(step["task"].(object))}
 	results, err := penstock.Map(ctx, text(step, "map"), definitionOf(step["task"].(object)), items, options)
 	if err != nil {
 		return nil, err
@@ -156,7 +167,10 @@ func (r *run) emit(event string, step any) {
 	r.driver.write(object{"event": event, "run": r.number, "task_id": r.task.ID, "step": step})
 }
 
+// definitionOf leaves out the files, which belong to each call.
 func definitionOf(spec object) penstock.Definition[any, any] {
+	spec = maps.Clone(spec)
+	delete(spec, "files")
 	if graph, ok := spec["workflow"].(object); ok {
 		return penstock.DefineWorkflow[any, any](text(spec, "queue"), workflowOf(graph), optionsOf(spec, false)...)
 	}

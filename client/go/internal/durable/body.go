@@ -16,7 +16,7 @@ import (
 const followUpsMax, followUpBytesMax = 1000, 1 << 20
 
 // ErrTooManyFollowUps reports that a body has reached one of those limits.
-var ErrTooManyFollowUps = errors.New("a step can enqueue at most 1,000 tasks and 1 MiB; use Map or a Client")
+var ErrTooManyFollowUps = errors.New("a step can enqueue at most 1,000 tasks and 1 MiB; for more, use penstock.Map or Client.EnqueueAll")
 
 // A Body is one attempt of a step's code. It has its own goroutine, and its context identifies it.
 type Body struct {
@@ -96,7 +96,7 @@ func (b *Body) End() (followUps []*pb.TaskSpec, valid bool) {
 
 func (b *Body) checkOpen() error {
 	if b.ended {
-		return fmt.Errorf("this attempt of step %q has ended; emit and enqueue before its body returns or times out", b.step)
+		return fmt.Errorf("this attempt of step %q has ended; emit, attach and enqueue before its body returns or times out", b.step)
 	}
 	return nil
 }
@@ -175,4 +175,21 @@ func (j *Journal) CaptureFollowUp(ctx context.Context, spec *pb.TaskSpec) (bool,
 	}
 	b.followUps, b.bytes = append(b.followUps, spec), bytes
 	return true, nil
+}
+
+// AttachingStep returns the step whose body attaches a file, or "" outside bodies.
+func (j *Journal) AttachingStep(ctx context.Context) (string, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	b, known := j.callerBody(ctx)
+	if !known {
+		return "", j.refuse("(Attach)", "cannot tell which step a file belongs to; pass the context of the step's body or of the branch to Attach")
+	}
+	if b == nil {
+		return "", nil
+	}
+	if err := b.checkOpen(); err != nil {
+		return "", fmt.Errorf("penstock: %w", err)
+	}
+	return b.step, nil
 }

@@ -10,7 +10,6 @@ package enqueue
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -573,15 +572,6 @@ func (f *frames) timeout(sent, tooOld bool) error {
 		message += ", and it is too late to retry without risking a duplicate"
 	}
 	return status.Error(codes.DeadlineExceeded, message)
-}
-
-func tooLarge(tasks, bytes, limit int) error {
-	field := "tasks"
-	if tasks == 1 {
-		field = "tasks[0].payload"
-	}
-	return invalid(field, fmt.Sprintf("the request is %d bytes, but the broker accepts at most %d (limits.message)", bytes, limit),
-		&errdetails.ErrorInfo{Reason: "LIMIT", Domain: "penstock.dev", Metadata: map[string]string{"limit": "limits.message"}})
 }
 
 // invalid is a refusal of a field, as the broker would give it.

@@ -234,11 +234,11 @@ func (c *Core) CheckCheckpoint(checkpoint []byte, followUps FollowUps) error {
 	bytes := followUps.Bytes + framing*len(followUps.Tasks)
 	switch {
 	case len(checkpoint) > c.limits.Checkpoint:
-		return fmt.Errorf("must be at most %d bytes (the broker's limits.checkpoint), got %d; store it elsewhere and save a reference", c.limits.Checkpoint, len(checkpoint))
+		return fmt.Errorf("must be at most %d bytes (the broker's limits.checkpoint), got %d; attach large data with Task.Attach, and save the returned File", c.limits.Checkpoint, len(checkpoint))
 	case !c.limits.fitsCheckpoint(checkpoint, 0):
-		return fmt.Errorf("has %d bytes and does not fit into a message of %d (the broker's limits.message); store it elsewhere and save a reference", len(checkpoint), c.limits.Message)
+		return fmt.Errorf("has %d bytes and does not fit into a message of %d (the broker's limits.message); attach large data with Task.Attach, and save the returned File", len(checkpoint), c.limits.Message)
 	case bytes > followUpBytesMax || !c.limits.fitsCheckpoint(checkpoint, bytes):
-		return fmt.Errorf("its follow-up tasks have %d bytes, but must fit into 1 MiB and the broker's limits.message; store large data elsewhere and enqueue a reference, or use a Client", bytes)
+		return fmt.Errorf("its follow-up tasks have %d bytes, but must fit into 1 MiB and the broker's limits.message; use Client.EnqueueAll, or pass large data as a File from Task.Attach", bytes)
 	}
 	return nil
 }

@@ -70,11 +70,11 @@ func (l *Limits) clean(message *pb.TaskOutcome) int {
 	if completed := message.GetCompleted(); completed != nil {
 		switch size := sizeOf(message); {
 		case len(completed.Result) > l.Result:
-			reject("result too large", "the result has %d bytes, but the broker accepts at most %d (limits.result); store it elsewhere and return a reference", len(completed.Result), l.Result)
+			reject("result too large", "the result has %d bytes, but the broker accepts at most %d (limits.result); attach large data as a file with Task.Attach", len(completed.Result), l.Result)
 		case len(completed.ContentType) > contentTypeMax:
 			reject("invalid result", "the result's content type has %d bytes; use at most %d", len(completed.ContentType), contentTypeMax)
 		case size+partBytes > l.Message:
-			reject("outcome too large", "the result and follow-up tasks have %d bytes, but the broker accepts %d (limits.message); make them smaller or raise the limit", size+partBytes, l.Message)
+			reject("outcome too large", "the result and follow-up tasks have %d bytes, but the broker accepts %d (limits.message); attach large data as a file with Task.Attach, or raise the limit", size+partBytes, l.Message)
 		default:
 			completed.ContentType = strings.ToValidUTF8(completed.ContentType, "?")
 			return size

@@ -1,0 +1,238 @@
+package penstock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/enqueue"
+	"penstock.internal/penstock/internal/files"
+	"penstock.internal/penstock/internal/hook"
+	"penstock.internal/penstock/internal/pb"
+)
+
+// The size of one request of EnqueueAll, and of one statement of EnqueueAllIn.
+const batchTasksMax, batchBytesMax = 1000, 1 << 20
+
+// An EnqueueAllError reports where EnqueueAll has stopped. errors.Is and errors.As find its cause.
+type EnqueueAllError struct {
+	// Stored has the tasks before the one that failed, whose index is therefore len(Stored).
+	Stored []Enqueued
+	// Unknown is the number of tasks from that index on that may be stored, because the broker did not respond.
+	Unknown int
+	Err     error
+}
+
+func (e *EnqueueAllError) Error() string {
+	count, rest := len(e.Stored), ""
+	if e.Unknown > 0 {
+		rest = fmt.Sprintf(", and the outcome of the next %d is unknown", e.Unknown)
+	}
+	return fmt.Sprintf("penstock: tasks[%d] failed; %d tasks are stored%s: %s", count, count, rest, strings.TrimPrefix(e.Err.Error(), "penstock: "))
+}
+
+func (e *EnqueueAllError) Unwrap() error { return e.Err }
+
+// EnqueueAll stores any number of tasks in order, in as many requests as they need. It stops at the first task that fails,
+// and then returns the stored tasks with an *EnqueueAllError. It never spools.
+//
+// Each task is encoded, and its files are read, before the iterator continues. Enqueue middleware therefore runs once for
+// each task, and sees an empty Enqueued.
+func (c *Client) EnqueueAll(ctx context.Context, tasks iter.Seq[NewTask]) ([]Enqueued, error) {
+	return c.EnqueueAllSeq2(ctx, func(yield func(NewTask, error) bool) {
+		tasks(func(task NewTask) bool { return yield(task, nil) })
+	})
+}
+
+// EnqueueAllSeq2 is EnqueueAll for an iterator that can fail, such as a database cursor. The tasks before its first error
+// are stored.
+func (c *Client) EnqueueAllSeq2(ctx context.Context, tasks iter.Seq2[NewTask, error]) ([]Enqueued, error) {
+	b := &taskBatcher{client: c, stored: []Enqueued{}}
+	err := b.storeAll(ctx, tasks)
+	if err != nil {
+		return b.stored, &EnqueueAllError{Stored: b.stored, Unknown: b.unknown, Err: err}
+	}
+	return b.stored, nil
+}
+
+// IDs returns the IDs of enqueued tasks, as WaitAll takes them.
+func IDs(enqueued []Enqueued) []string {
+	ids := make([]string, len(enqueued))
+	for i, one := range enqueued {
+		ids[i] = one.ID
+	}
+	return ids
+}
+
+// A preparedTask is what enqueue middleware has made of one task.
+type preparedTask struct {
+	specs  []*pb.TaskSpec // the first stands for the task
+	result Enqueued       // of middleware that has passed on nothing
+}
+
+// prepare passes a task through middleware, encodes it and uploads its files. The caller may then reuse its buffers.
+func (c *Client) prepare(ctx context.Context, uploader *files.Uploader, task NewTask) (prepared preparedTask, _ error) {
+	results, err := c.throughMiddleware(ctx, []NewTask{task}, func(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+		specs, err := specsOf(tasks)
+		if err == nil {
+			err = uploadFiles(ctx, uploader, tasks, specs)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, spec := range specs {
+			spec.Payload, spec.Tags = slices.Clone(spec.Payload), slices.Clone(spec.Tags)
+			if spec.Signal != nil {
+				spec.Signal.Data = slices.Clone(spec.Signal.Data)
+			}
+			if err := addBaggage(ctx, spec); err != nil {
+				return nil, err
+			}
+		}
+		prepared.specs = append(prepared.specs, specs...)
+		return make([]Enqueued, len(tasks)), nil
+	})
+	if err != nil {
+		return preparedTask{}, ofOneTask(err)
+	}
+	prepared.result = results[0]
+	return prepared, nil
+}
+
+// addBaggage keeps the baggage of middleware. The other trace headers come from the span of the task's request.
+func addBaggage(ctx context.Context, spec *pb.TaskSpec) error {
+	if hook.Inject != nil {
+		if baggage, found := hook.Inject(ctx)["baggage"]; found {
+			return addHeaders(spec, map[string]string{"baggage": baggage})
+		}
+	}
+	return nil
+}
+
+// A taskBatcher is the state of one call of EnqueueAll.
+type taskBatcher struct {
+	client       *Client
+	stored       []Enqueued
+	unknown      int
+	pending      []preparedTask
+	specs, bytes int // in pending
+}
+
+func (b *taskBatcher) storeAll(ctx context.Context, tasks iter.Seq2[NewTask, error]) error {
+	for task, err := range tasks {
+		if err != nil {
+			return b.failAfterPending(ctx, err)
+		}
+		if err := b.add(ctx, task); err != nil {
+			return err
+		}
+	}
+	return b.flush(ctx)
+}
+
+func (b *taskBatcher) add(ctx context.Context, task NewTask) (err error) {
+	if err := ctx.Err(); err != nil {
+		return b.client.errorOf(status.FromContextError(err).Err())
+	}
+	uploader := b.client.newUploader(0)
+	defer func() {
+		if err != nil && b.unknown == 0 && uploader.HasStarted() {
+			uploader.Abort(ctx)
+		}
+	}()
+	prepared, err := b.client.prepare(ctx, uploader, task)
+	if err != nil {
+		return b.failAfterPending(ctx, err)
+	}
+	size := 0
+	for _, spec := range prepared.specs {
+		size += proto.Size(spec)
+	}
+	if b.specs+len(prepared.specs) > batchTasksMax || b.bytes+size > batchBytesMax {
+		if err := b.flush(ctx); err != nil {
+			return err
+		}
+	}
+	b.pending, b.specs, b.bytes = append(b.pending, prepared), b.specs+len(prepared.specs), b.bytes+size
+	if b.specs >= batchTasksMax || uploader.HasStarted() { // an upload could expire while later tasks are read
+		return b.flush(ctx)
+	}
+	return nil
+}
+
+// failAfterPending returns the error of the next task, unless a task before it fails.
+func (b *taskBatcher) failAfterPending(ctx context.Context, failure error) error {
+	if err := b.flush(ctx); err != nil {
+		return err
+	}
+	return failure
+}
+
+func (b *taskBatcher) flush(ctx context.Context) error {
+	tasks := b.pending
+	b.pending, b.specs, b.bytes = nil, 0, 0
+	return b.store(ctx, tasks)
+}
+
+// store halves a rejected request, so that exactly the tasks before the first unacceptable one are stored.
+func (b *taskBatcher) store(ctx context.Context, tasks []preparedTask) error {
+	var specs []*pb.TaskSpec
+	for _, task := range tasks {
+		specs = append(specs, task.specs...)
+	}
+	var results []Enqueued
+	var err error
+	if len(specs) > 0 {
+		if err := ctx.Err(); err != nil {
+			return b.client.errorOf(status.FromContextError(err).Err())
+		}
+		results, err = b.client.enqueue(ctx, specs, (*Client).sendOnStream)
+	}
+	switch {
+	case err == nil:
+		for _, task := range tasks {
+			if len(task.specs) > 0 {
+				task.result, results = results[0], results[len(task.specs):]
+			}
+			b.stored = append(b.stored, task.result)
+		}
+		return nil
+	case mayBeStored(err):
+		b.unknown = len(tasks)
+	case len(tasks) > 1 && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded):
+		if err := b.store(ctx, tasks[:len(tasks)/2]); err != nil {
+			return err
+		}
+		return b.store(ctx, tasks[len(tasks)/2:])
+	}
+	return withoutTaskIndex(err)
+}
+
+var taskIndex = regexp.MustCompile(`^tasks\[\d+\]\.`)
+
+// withoutTaskIndex removes the position in a request from the field that an error names.
+func withoutTaskIndex(err error) error {
+	if e, ok := err.(*Error); ok {
+		return trimField(err, taskIndex.FindString(e.Field))
+	}
+	return err
+}
+
+// mayBeStored reports whether an enqueue has failed without a definite response.
+func mayBeStored(err error) bool {
+	switch status.Code(err) {
+	case codes.DeadlineExceeded:
+		return !enqueue.SaysNotSent(err)
+	case codes.Unavailable, codes.Canceled, codes.Internal, codes.Unknown:
+		return true
+	}
+	return enqueue.SaysUnknown(err)
+}

@@ -1,0 +1,142 @@
+package penstock_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"penstock.internal/penstock"
+	"penstock.internal/penstock/penstocktest"
+)
+
+var SendDigest = penstock.Define[string, string]("reports", "digest")
+
+func sendDigests(ctx context.Context, client *penstock.Client, tenants []string) error {
+	enqueued, err := client.EnqueueAll(ctx, func(yield func(penstock.NewTask) bool) {
+		for _, tenant := range tenants {
+			if !yield(SendDigest.With(tenant, penstock.Group(tenant))) {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return err // the tasks in enqueued are stored
+	}
+	outcomes, err := SendDigest.WaitAll(ctx, client, penstock.IDs(enqueued))
+	for i, outcome := range outcomes {
+		if outcome.Err != nil {
+			log.Printf("no digest for %s: %v", tenants[i], outcome.Err)
+		}
+	}
+	return err
+}
+
+func numerals(count int) []string {
+	all := make([]string, count)
+	for i := range all {
+		all[i] = strconv.Itoa(i)
+	}
+	return all
+}
+
+func TestEnqueueAllAndWaitAllServeManyTenants(t *testing.T) {
+	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, work func(func(*penstock.Worker))) {
+		ctx, tenants := t.Context(), numerals(1200)
+		work(func(worker *penstock.Worker) {
+			penstock.Handle(worker, "other", echo)
+			SendDigest.Handle(worker, func(_ context.Context, _ *penstock.Task, tenant string) (string, error) {
+				if tenant == "7" {
+					return "", penstock.Reject(io.EOF)
+				}
+				return tenant, nil
+			})
+		})
+		must(0, sendDigests(ctx, client, tenants))(t)
+		ids := []string{must(client.Enqueue(ctx, "reports", "other", "text"))(t), "0000000000001"}
+		for task, err := range client.Tasks(ctx, penstock.TaskFilter{Type: "digest"}) { // newest first
+			ids = append(ids, must(task, err)(t).ID)
+		}
+		slices.Reverse(ids)
+		outcomes := must(SendDigest.WaitAll(ctx, client, ids))(t)
+		failures := map[int]error{7: penstock.ErrDead, 1200: penstock.ErrNotFound, 1201: penstock.ErrState}
+		for i, outcome := range outcomes {
+			if !errors.Is(outcome.Err, failures[i]) || outcome.Err == nil && outcome.Value != tenants[i] || len(outcomes) != 1202 {
+				t.Fatalf("outcome %d of %d: got %+v", i, len(outcomes), outcome)
+			}
+		}
+	})
+}
+
+func TestEnqueueAllStoresExactlyTheTasksBeforeAFailure(t *testing.T) {
+	for name, failing := range map[string]struct {
+		payload any
+		err     error
+		want    error
+	}{
+		"rejected": {want: penstock.ErrInvalid}, "unencodable": {payload: io.EOF, want: penstock.ErrInvalid}, "iterator": {err: io.EOF, want: io.EOF},
+	} {
+		queue, wrapped := penstocktest.NewQueue(t, penstocktest.QueueOptions{}), 0
+		queue.Client().Use(func(next penstock.EnqueueFunc) penstock.EnqueueFunc {
+			return func(ctx context.Context, tasks []penstock.NewTask) ([]penstock.Enqueued, error) {
+				wrapped += len(tasks)
+				return next(ctx, tasks)
+			}
+		})
+		read, buffer := 0, []byte{}
+		stored, err := queue.Client().EnqueueAllSeq2(t.Context(), func(yield func(penstock.NewTask, error) bool) {
+			for more := true; more; read++ { // endless
+				buffer = strconv.AppendInt(buffer[:0], int64(read), 10)
+				if read == 1234 {
+					more = yield(penstock.NewTask{Queue: "two words", Type: "t", Payload: failing.payload}, failing.err)
+				} else {
+					more = yield(penstock.NewTask{Queue: "q", Type: "t", Payload: buffer}, nil)
+				}
+			}
+		})
+		var stopped *penstock.EnqueueAllError
+		if !errors.As(err, &stopped) || !errors.Is(err, failing.want) || !strings.Contains(err.Error(), "tasks[1234] failed; 1234 tasks are stored") {
+			t.Fatalf("%s: got %v", name, err)
+		}
+		var payloads []string
+		for _, task := range queue.Enqueued() {
+			payloads = append(payloads, string(task.Payload))
+		}
+		if !slices.Equal(payloads, numerals(1234)) || len(stored) != 1234 || !slices.Equal(stopped.Stored, stored) || stopped.Unknown != 0 || wrapped > read || read > 2000 {
+			t.Errorf("%s: %d tasks were read, %d wrapped, %d stored and %d returned", name, read, wrapped, len(payloads), len(stored))
+		}
+	}
+}
+
+func TestEnqueueAllCountsTheTasksWithAnUnknownOutcome(t *testing.T) {
+	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: reserveAddress(t), FailFast: true}))(t)
+	defer func() { must(0, client.Close())(t) }()
+	_, err := SendDigest.EnqueueAll(t.Context(), client, slices.Values(numerals(1500)))
+	var stopped *penstock.EnqueueAllError
+	if !errors.As(err, &stopped) || !errors.Is(err, penstock.ErrUnavailable) || stopped.Unknown != 1000 {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestEnqueueAllIsNamedByTheLimitsThatItAvoids(t *testing.T) {
+	client, attempt := penstocktest.NewQueue(t, penstocktest.QueueOptions{}).Client(), penstocktest.NewAttempt(t, SendDigest.With(""))
+	large := slices.Repeat([]penstock.NewTask{SendDigest.With(strings.Repeat("x", 500))}, 10_000)
+	_, tooLarge := client.EnqueueMany(t.Context(), large)
+	_, tooMany := client.EnqueueMany(t.Context(), make([]penstock.NewTask, 10_001))
+	var followUps error
+	for followUps == nil {
+		followUps = attempt.Task.EnqueueTask(SendDigest.With(""))
+	}
+	for _, err := range []error{tooLarge, tooMany, followUps} {
+		if err == nil || !strings.Contains(err.Error(), "Client.EnqueueAll") {
+			t.Errorf("got %v", err)
+		}
+	}
+	if stored := must(client.EnqueueAll(t.Context(), slices.Values(large)))(t); len(stored) != len(large) {
+		t.Errorf("%d tasks are stored", len(stored))
+	}
+}

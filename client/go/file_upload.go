@@ -1,0 +1,84 @@
+package penstock
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/files"
+	"penstock.internal/penstock/internal/pb"
+)
+
+// fileCall implements files.Call.
+func (c *Client) fileCall(ctx context.Context, method string, request, response proto.Message) error {
+	if err := ctx.Err(); err != nil {
+		return c.errorOf(status.FromContextError(err).Err())
+	}
+	return c.invoke(ctx, method, request, response, false)
+}
+
+// newUploader takes 0 for the broker's default.
+func (c *Client) newUploader(keepFor time.Duration) *files.Uploader {
+	return &files.Uploader{Call: c.fileCall, KeepFor: keepFor}
+}
+
+// uploadFiles completes the files of specs, which were made of tasks. It checks all tasks and sources before it sends anything.
+func uploadFiles(ctx context.Context, uploader *files.Uploader, tasks []NewTask, specs []*pb.TaskSpec) error {
+	type job struct {
+		task, at int
+		*pendingUpload
+	}
+	var jobs []job
+	for i, task := range tasks {
+		first := len(jobs)
+		for _, option := range task.Options {
+			if option.upload == nil {
+				continue
+			}
+			at := slices.Index(specs[i].Files, option.upload.file)
+			if at < 0 || slices.Contains(jobs[first:], job{i, at, option.upload}) { // the option was replaced or repeated
+				continue
+			}
+			if err := option.upload.content.Check(); err != nil {
+				return ofTask(fileError(&files.SourceError{Name: option.upload.file.Name, Err: err}), i)
+			}
+			jobs = append(jobs, job{i, at, option.upload})
+		}
+	}
+	if len(jobs) == 0 {
+		return nil
+	}
+	for i, spec := range specs {
+		if err := checkSpec(spec); err != nil {
+			return ofTask(err, i)
+		}
+	}
+	for _, job := range jobs {
+		spec := specs[job.task]
+		file, err := uploader.Upload(ctx, spec.Queue, job.file, job.content)
+		if _, ofSource := err.(*files.SourceError); ofSource {
+			return ofTask(fileError(err), job.task)
+		} else if err != nil {
+			return err
+		}
+		spec.Files[job.at] = file
+	}
+	return nil
+}
+
+// enqueueWithFiles uploads the files of tasks and enqueues them.
+func (c *Client) enqueueWithFiles(ctx context.Context, tasks []NewTask, specs []*pb.TaskSpec, send transport) ([]Enqueued, error) {
+	uploader := c.newUploader(0)
+	if err := uploadFiles(ctx, uploader, tasks, specs); err != nil {
+		uploader.Abort(ctx)
+		return nil, err
+	}
+	enqueued, err := c.enqueue(ctx, specs, send)
+	if err != nil && !mayBeStored(err) {
+		uploader.Abort(ctx)
+	}
+	return enqueued, err
+}

@@ -1,0 +1,305 @@
+package penstock_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"penstock.internal/penstock"
+	"penstock.internal/penstock/penstocktest"
+)
+
+// Files, with the examples of docs/files.md. internal/files tests the transfers.
+
+var RenderReport = penstock.Define[string, penstock.File]("reports", "render")
+
+func render(to io.Writer, title string, rows io.Reader) error {
+	_, err := io.Copy(to, io.MultiReader(strings.NewReader(title), rows))
+	return err
+}
+
+func renderReport(ctx context.Context, task *penstock.Task, title string) (penstock.File, error) {
+	rows, err := task.Open(ctx, "rows.csv")
+	if err != nil {
+		return penstock.File{}, err
+	}
+	defer rows.Close()
+	var report bytes.Buffer
+	if err := render(&report, title, rows); err != nil {
+		return penstock.File{}, err
+	}
+	return task.Attach(ctx, "report.html", penstock.FromReader(&report))
+}
+
+func serveReport(w http.ResponseWriter, r *http.Request, client *penstock.Client, id string) {
+	report, err := client.OpenFile(r.Context(), id, "report.html")
+	if err != nil {
+		http.Error(w, "the report is not available", http.StatusNotFound)
+		return
+	}
+	defer report.Close()
+	w.Header().Set("Content-Type", report.ContentType)
+	w.Header().Set("Content-Disposition", `attachment; filename="report.html"`)
+	http.ServeContent(w, r, report.Name, time.Time{}, report)
+}
+
+func exportAndRender(ctx context.Context, task *penstock.Task, path string) (penstock.File, error) {
+	rows, err := penstock.Step(ctx, "export", func(ctx context.Context) (penstock.File, error) {
+		return task.Attach(ctx, "export.csv", penstock.FromPath(path))
+	})
+	if err != nil {
+		return penstock.File{}, err
+	}
+	report, err := penstock.Call(ctx, "render", RenderReport, "March", penstock.WithFile("rows.csv", rows))
+	if err != nil {
+		return penstock.File{}, err
+	}
+	return task.Attach(ctx, report.Name, report) // publishes the child's output without a copy
+}
+
+// onQueueAndBroker runs a test with an inline test queue, and with a real broker. work starts a worker with these handlers.
+func onQueueAndBroker(t *testing.T, test func(t *testing.T, client *penstock.Client, work func(register func(*penstock.Worker)))) {
+	withWorker := func(start func(*penstock.Worker)) func(func(*penstock.Worker)) {
+		return func(register func(*penstock.Worker)) {
+			worker := penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"reports"}})
+			register(worker)
+			start(worker)
+		}
+	}
+	t.Run("queue", func(t *testing.T) {
+		queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+		test(t, queue.Client(), withWorker(queue.Work))
+	})
+	t.Run("broker", func(t *testing.T) {
+		broker := penstocktest.Start(t)
+		test(t, broker.Client(), withWorker(broker.Work))
+	})
+}
+
+func writeRows(t *testing.T, rows string) string {
+	path := filepath.Join(t.TempDir(), "rows.csv")
+	must(0, os.WriteFile(path, []byte(rows), 0o600))(t)
+	return path
+}
+
+func fileNames(task *penstock.TaskInfo) (names []string) {
+	for _, file := range task.Files {
+		names = append(names, file.Name)
+	}
+	return names
+}
+
+var (
+	someBytes = penstock.FromBytes([]byte("x"))
+	fastRetry = penstock.Retry(penstock.RetryPolicy{InitialBackoff: time.Millisecond, MaxBackoff: time.Millisecond})
+)
+
+func TestFilesCarryALargeReport(t *testing.T) {
+	rows := strings.Repeat("1234,56789\n", 500_000)
+	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, work func(func(*penstock.Worker))) {
+		ctx, path := t.Context(), writeRows(t, rows)
+		work(func(worker *penstock.Worker) { RenderReport.Handle(worker, renderReport) })
+		id, err := RenderReport.Enqueue(ctx, client, "March", penstock.WithFile("rows.csv", penstock.FromPath(path)))
+		must(0, err)(t)
+		report := must(RenderReport.Result(ctx, client, id))(t)
+		if task := must(client.Get(ctx, id))(t); len(task.Files) != 1 || task.Files[0] != report || !strings.HasPrefix(report.ContentType, "text/html") {
+			t.Errorf("got %+v and %+v", task.Files, report)
+		}
+		must(0, client.DownloadTo(ctx, id, "report.html", path))(t)
+		if got := string(must(os.ReadFile(path))(t)); got != "March"+rows {
+			t.Errorf("downloaded %d bytes", len(got))
+		}
+		request, response := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
+		request.Header.Set("Range", "bytes=2000000-3500000")
+		if serveReport(response, request, client, id); response.Code != http.StatusPartialContent || response.Body.String() != ("March" + rows)[2000000:3500001] {
+			t.Errorf("got status %d and %d bytes", response.Code, response.Body.Len())
+		}
+		if _, err := client.OpenFile(ctx, id, "report.html", penstock.FileOptions{Input: true}); !errors.Is(err, penstock.ErrNotFound) {
+			t.Errorf("an output as an input: got %v", err)
+		}
+	})
+}
+
+func TestFilesPassThroughStepsAndChildren(t *testing.T) {
+	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, work func(func(*penstock.Worker))) {
+		work(func(worker *penstock.Worker) {
+			RenderReport.Handle(worker, renderReport)
+			penstock.Handle(worker, "export", func(ctx context.Context, task *penstock.Task, path string) ([]byte, error) {
+				if _, err := penstock.Step(ctx, "fails", func(ctx context.Context) (none, error) {
+					_, err := task.Attach(ctx, "of-a-failed-step", someBytes)
+					return none{}, errors.Join(err, io.EOF)
+				}); errors.Is(err, penstock.ErrSuspended) {
+					return nil, err
+				}
+				report, err := exportAndRender(ctx, task, path)
+				if err == nil {
+					err = task.DownloadFileTo(ctx, report, path)
+				}
+				if err != nil {
+					return nil, err
+				}
+				return os.ReadFile(path)
+			})
+		})
+		task := must(client.Wait(t.Context(), must(client.Enqueue(t.Context(), "reports", "export", writeRows(t, ",rows"), penstock.MaxAttempts(1)))(t)))(t)
+		if got := fmt.Sprintln(string(task.Result), fileNames(task)); got != "March,rows [export.csv report.html]\n" {
+			t.Errorf("got %s, %v", got, task.LastError())
+		}
+	})
+}
+
+func TestFilesOfAFailedAttemptNeedALaterCheckpoint(t *testing.T) {
+	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, work func(func(*penstock.Worker))) {
+		work(func(worker *penstock.Worker) {
+			penstock.Handle(worker, "pages", func(ctx context.Context, task *penstock.Task, _ none) (none, error) {
+				attach := func(name string) error { _, err := task.Attach(ctx, name, someBytes); return err }
+				switch task.Attempt {
+				case 1:
+					return none{}, errors.Join(attach("a"), task.SaveCheckpoint(1), io.EOF)
+				case 2:
+					return none{}, errors.Join(attach("b"), task.SaveCheckpoint(2), attach("c"), task.SaveCheckpoint(3), attach("dropped"), io.EOF)
+				}
+				return none{}, attach("d")
+			})
+		})
+		task := must(client.Wait(t.Context(), must(client.Enqueue(t.Context(), "reports", "pages", nil, fastRetry))(t)))(t)
+		if got := fmt.Sprint(fileNames(task)); got != "[a b c d]" {
+			t.Errorf("got %s", got)
+		}
+	})
+}
+
+func TestFilesErrorsThatARetryCannotFixRejectTheTask(t *testing.T) {
+	huge := writeRows(t, "")
+	must(0, os.Truncate(huge, 256<<20+1))(t) // sparse
+	mistakes := map[string]func(context.Context, *penstock.Task) (any, error){
+		"no input file": func(ctx context.Context, task *penstock.Task) (any, error) { return task.Open(ctx, "other") },
+		"a file name":   func(ctx context.Context, task *penstock.Task) (any, error) { return task.Attach(ctx, "a/b", someBytes) },
+		"limits.file": func(ctx context.Context, task *penstock.Task) (any, error) {
+			return task.Attach(ctx, "huge", penstock.FromPath(huge))
+		},
+		"pass the returned File": func(_ context.Context, task *penstock.Task) (any, error) {
+			return nil, task.EnqueueTask(RenderReport.With("", penstock.WithFile("a", someBytes)))
+		},
+		"as a file with Task.Attach": func(context.Context, *penstock.Task) (any, error) { return make([]byte, 2<<20), nil },
+	}
+	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, work func(func(*penstock.Worker))) {
+		work(func(worker *penstock.Worker) {
+			penstock.Handle(worker, "mistake", func(ctx context.Context, task *penstock.Task, name string) (any, error) {
+				return mistakes[name](ctx, task)
+			})
+		})
+		for name := range mistakes {
+			task := must(client.Wait(t.Context(), must(client.Enqueue(t.Context(), "reports", "mistake", name, fastRetry))(t)))(t)
+			if task.DeadReason != "rejected" || !strings.Contains(task.LastError().Message, name) {
+				t.Errorf("%s: got %s, %v", name, task.DeadReason, task.LastError())
+			}
+		}
+	})
+}
+
+func TestFilesArePartOfACacheKey(t *testing.T) {
+	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, work func(func(*penstock.Worker))) {
+		work(func(worker *penstock.Worker) { RenderReport.Handle(worker, renderReport) })
+		with := func(rows string) penstock.NewTask {
+			return RenderReport.With("", penstock.Cache(penstock.CachePolicy{TTL: time.Hour}), penstock.WithFile("rows.csv", penstock.FromBytes([]byte(rows))))
+		}
+		fetch := func(rows string) string {
+			return must(penstock.Fetch[penstock.File](t.Context(), client, with(rows)))(t).ID
+		}
+		if first := fetch("a"); first == fetch("b") || first != fetch("a") || !must(client.Cache().InvalidateTask(t.Context(), with("a")))(t) || first == fetch("a") {
+			t.Error("the key does not follow the content")
+		}
+	})
+}
+
+func TestFilesAreRefusedBeforeAnythingIsRead(t *testing.T) {
+	queue, ctx, unread := penstocktest.NewQueue(t, penstocktest.QueueOptions{}), t.Context(), strings.NewReader("x")
+	client, file := queue.Client(), penstock.WithFile("first", penstock.FromReader(unread))
+	refuses := func(want string, err error) {
+		t.Helper()
+		if !errors.Is(err, penstock.ErrInvalid) || !strings.Contains(err.Error(), want) || unread.Len() == 0 {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	enqueue := func(other penstock.TaskOption) error {
+		_, err := RenderReport.Enqueue(ctx, client, "", file, other)
+		return err
+	}
+	missing := enqueue(penstock.WithFile("a", penstock.FromPath(filepath.Join(t.TempDir(), "missing"))))
+	if refuses("missing", missing); !errors.Is(missing, fs.ErrNotExist) {
+		t.Errorf("got %v", missing)
+	}
+	refuses("is a directory", enqueue(penstock.WithFile("a", penstock.FromPath(t.TempDir()))))
+	refuses("a file name", enqueue(penstock.WithFile("..", someBytes)))
+	refuses("is empty", enqueue(penstock.WithFile("a", penstock.File{})))
+	refuses("is empty", enqueue(penstock.WithFile("a", nil)))
+	refuses("priority", enqueue(penstock.Priority(10)))
+	_, err := client.Update(ctx, "id", file)
+	refuses("cannot be updated", err)
+	_, err = client.Schedules().Create(ctx, penstock.NewSchedule{Task: RenderReport.With("", file)})
+	refuses("schedule", err)
+	flow := &penstock.Workflow{Name: "flow"}
+	flow.Add("render", RenderReport.With("", file))
+	_, err = penstock.DefineWorkflow[int, int]("reports", flow).Enqueue(ctx, client, 1)
+	refuses("FilesFrom", err)
+	for _, define := range []func(){func() { penstock.Define[int, int]("q", "t", file) }, func() { penstock.DefineWorkflow[int, int]("q", &penstock.Workflow{}, file) }} {
+		func() {
+			defer func() { err, _ := recover().(error); refuses("with each call", err) }()
+			define()
+		}()
+	}
+	must(0, enqueue(penstock.Priority(1)))(t)
+	queue.AssertEnqueued(RenderReport.With("", penstock.WithFile("first", someBytes)))
+	if err := enqueue(penstock.Priority(1)); err == nil || !strings.Contains(err.Error(), "already been used") || len(queue.Enqueued()) != 1 {
+		t.Errorf("a reader that is used twice: got %v", err)
+	}
+}
+
+func TestFilesAreNeverSpooled(t *testing.T) {
+	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: reserveAddress(t), FailFast: true, SpoolDir: t.TempDir()}))(t)
+	defer func() { must(0, client.Close())(t) }()
+	for _, source := range []penstock.FileSource{someBytes, penstock.File{FileID: "id"}} {
+		if _, err := RenderReport.EnqueueOrSpool(t.Context(), client, "", penstock.WithFile("a", source)); !errors.Is(err, penstock.ErrUnavailable) {
+			t.Errorf("%T: got %v", source, err)
+		}
+	}
+}
+
+func TestFilesOfAnOutboxRowAreUploadedFirst(t *testing.T) {
+	client, recorded := penstocktest.Start(t).Client(), &recordingTx{}
+	must(RenderReport.EnqueueIn(t.Context(), client, penstock.SQLTx(recorded, penstock.SQLite), "", penstock.WithFile("a", someBytes)))(t)
+	var spec map[string]any
+	must(0, json.Unmarshal([]byte(recorded.args[4].(string)), &spec))(t)
+	spec["queue"], spec["type"] = "reports", "render"
+	must(client.Call(t.Context(), "TaskService.Enqueue", map[string]any{"task": spec}))(t)
+	var got strings.Builder
+	id := must(client.TaskPage(t.Context(), penstock.TaskFilter{Queue: "reports"}, 1, ""))(t).Tasks[0].ID
+	if err := client.Download(t.Context(), id, "a", &got); got.String() != "x" {
+		t.Errorf("got %q, %v", got.String(), err)
+	}
+}
+
+func TestFilesWorkInAFakeAttemptUntilItIsCancelled(t *testing.T) {
+	attempt := penstocktest.NewAttempt(t, RenderReport.With("March", penstock.WithFile("rows.csv", someBytes)))
+	report := must(renderReport(attempt.Context, attempt.Task, "March"))(t)
+	want := fmt.Sprintf(`{"name":"report.html","content_type":%q,"size":6,"sha256":%q,"file_id":%q}`, report.ContentType, report.SHA256, report.FileID)
+	if got := attempt.Reported().Files; len(got) != 1 || string(got["report.html"]) != "Marchx" || string(must(json.Marshal(report))(t)) != want {
+		t.Errorf("got %q and %+v", got, report)
+	}
+	attempt.Cancel(penstock.ErrLeaseLost)
+	if _, err := attempt.Task.Attach(attempt.Context, "late", someBytes); err != penstock.ErrLeaseLost {
+		t.Errorf("got %v", err)
+	}
+}

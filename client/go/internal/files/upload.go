@@ -1,0 +1,157 @@
+package files
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"penstock.internal/penstock/internal/pb"
+)
+
+const (
+	// ChunkBytes is the size of the first part, and divides the offsets of all others.
+	ChunkBytes = 64 << 10
+
+	partsInFlight = 8
+	abortTimeout  = 2 * time.Second
+)
+
+// An Uploader makes the uploads of one library call. It is not safe for concurrent use.
+type Uploader struct {
+	Call    Call
+	KeepFor time.Duration // 0 for the broker's default
+	// The lease, for the outputs of a handler.
+	TaskID       string
+	FencingToken uint64
+
+	started []*pb.AbortUploadRequest
+}
+
+// HasStarted reports whether the broker holds any upload of this Uploader.
+func (u *Uploader) HasStarted() bool { return len(u.started) > 0 }
+
+// Abort deletes the uploads that no task has. It is best effort, because the broker also deletes them when they expire.
+func (u *Uploader) Abort(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+	defer cancel()
+	for _, request := range u.started {
+		if u.Call(ctx, "FileService/AbortUpload", request, &pb.AbortUploadResponse{}) != nil && ctx.Err() != nil {
+			break
+		}
+	}
+	u.started = nil
+}
+
+// Upload reads a source once, on the calling goroutine, and returns the complete file. `file` has its name and content type.
+func (u *Uploader) Upload(ctx context.Context, queue string, file *pb.TaskFile, source Source) (*pb.TaskFile, error) {
+	content, sizeHint, err := source.Open()
+	if err != nil {
+		return nil, &SourceError{file.Name, err}
+	}
+	defer func() { _ = content.Close() }() // it was only read
+	hash, fileID, offset := sha256.New(), "", uint64(0)
+	next := func(buffer []byte) (*pb.UploadFileRequest, error) {
+		data, ended, err := fill(content, buffer)
+		if err != nil {
+			return nil, &SourceError{file.Name, err}
+		}
+		request := &pb.UploadFileRequest{
+			Queue: queue, FileId: fileID, Offset: offset, Data: data, Name: file.Name, ContentType: file.ContentType,
+			TaskId: u.TaskID, FencingToken: u.FencingToken,
+		}
+		if u.KeepFor > 0 {
+			request.KeepFor = durationpb.New(u.KeepFor)
+		}
+		offset += uint64(len(data))
+		if hash.Write(data); ended {
+			request.Sha256 = hex.EncodeToString(hash.Sum(nil))
+		}
+		return request, nil
+	}
+	request, err := next(make([]byte, ChunkBytes))
+	if err != nil {
+		return nil, err
+	}
+	request.SizeHint = uint64(max(sizeHint, 0))
+	response, err := u.send(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	fileID = response.File.GetFileId()
+	u.started = append(u.started, &pb.AbortUploadRequest{Queue: queue, FileId: fileID})
+	if request.Sha256 != "" {
+		return response.File, nil
+	}
+	if request, err = u.sendUntilLast(ctx, max(int(response.PartSize), ChunkBytes), next); err != nil {
+		return nil, err
+	}
+	response, err = u.send(ctx, request)
+	return response.File, err
+}
+
+func (u *Uploader) send(ctx context.Context, request *pb.UploadFileRequest) (*pb.UploadFileResponse, error) {
+	response := &pb.UploadFileResponse{}
+	return response, u.Call(ctx, "FileService/UploadFile", request, response)
+}
+
+// sendUntilLast sends parts concurrently. It returns the last one unsent, once the broker has all others.
+func (u *Uploader) sendUntilLast(ctx context.Context, partSize int, next func([]byte) (*pb.UploadFileRequest, error)) (*pb.UploadFileRequest, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var sending sync.WaitGroup
+	var failure firstFailure
+	buffers := make(chan []byte, partsInFlight)
+	for range partsInFlight {
+		buffers <- nil
+	}
+	for {
+		buffer := <-buffers
+		if failure.get() != nil {
+			break
+		}
+		if buffer == nil {
+			buffer = make([]byte, partSize)
+		}
+		request, err := next(buffer)
+		if err != nil {
+			failure.add(err)
+			break
+		}
+		if request.Sha256 != "" {
+			sending.Wait()
+			return request, failure.get()
+		}
+		sending.Go(func() {
+			if _, err := u.send(ctx, request); err != nil {
+				if failure.add(err); !isDeleted(err) {
+					cancel()
+				}
+			}
+			buffers <- buffer
+		})
+	}
+	if !isDeleted(failure.get()) {
+		cancel()
+	}
+	sending.Wait()
+	return nil, failure.get()
+}
+
+// fill is io.ReadFull, except that io.ErrUnexpectedEOF from a truncated source stays an error.
+func fill(from io.Reader, buffer []byte) (data []byte, ended bool, err error) {
+	size := 0
+	for size < len(buffer) && err == nil {
+		var count int
+		count, err = from.Read(buffer[size:])
+		size += count
+	}
+	if err == io.EOF {
+		return buffer[:size], true, nil
+	}
+	return buffer[:size], false, err
+}
