@@ -14,6 +14,7 @@ constexpr char kBrokerTooOld[] = "BROKER_TOO_OLD";
 constexpr char kLimitReached[] = "LIMIT_REACHED";
 constexpr char kNotLeader[] = "NOT_LEADER";
 constexpr char kOtherPartition[] = "OTHER_PARTITION";
+constexpr char kRowRejected[] = "ROW_REJECTED";
 
 template <class Detail>
 void SetDetail(absl::Status& status, const Detail& detail) {
@@ -99,6 +100,10 @@ absl::Status BrokerIsOlder(std::string_view broker) {
 }
 
 bool IsBrokerOlder(const absl::Status& status) { return ValueOfReason(status, kBrokerTooOld, "broker").has_value(); }
+
+absl::Status RowRejected(std::string_view message) {
+  return WithReason(absl::FailedPreconditionError(ToAbsl(message)), kRowRejected, "", "");
+}
 
 std::string FieldOf(const absl::Status& status) {
   auto detail = GetDetail<internal::v1::BadRequest>(status);

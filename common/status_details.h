@@ -43,6 +43,10 @@ std::optional<std::string> PlacementOf(const absl::Status& status);
 absl::Status BrokerIsOlder(std::string_view broker);
 bool IsBrokerOlder(const absl::Status& status);
 
+// FAILED_PRECONDITION of a wait for an outbox row that the relay has rejected. Its ErrorInfo detail has the reason
+// ROW_REJECTED.
+absl::Status RowRejected(std::string_view message);
+
 // The field that InvalidField named, or empty.
 std::string FieldOf(const absl::Status& status);
 // The limit that LimitReached or FieldOverLimit named, or empty.

@@ -90,6 +90,15 @@ penstock_library(penstock_api
     workflows/validate.cc
     workflows/workflow_calls.cc
   UNIT
+    tasks/wait_tasks.cc
+    uids/partition_calls.cc
+    uids/reject_rows.cc
+    uids/resolution.cc
+    uids/resolve_call.cc
+    uids/resolve_stream.cc
+    uids/uid.cc
+    uids/uid_service.cc
+  UNIT
     admin/queue_feed.cc
     admin/queue_history.cc
     admin/rate_meter.cc

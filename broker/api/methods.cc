@@ -8,6 +8,7 @@
 #include "broker/api/calls.h"
 #include "broker/api/output/output_calls.h"
 #include "broker/api/own_call.h"
+#include "broker/api/uids/resolve.h"
 #include "penstock/v1/worker_service.pb.h"
 
 namespace penstock::broker {
@@ -44,6 +45,7 @@ absl::Span<const Method> Methods() {
           PullMethods(), SourceMethods(), broadcast::BroadcastMethods(), output::OutputMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
+    for (Method& method : all) method.task_id_fields = uids::TaskIdFieldsOf(method);
     return all;
   }();
   return methods;

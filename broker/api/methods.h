@@ -75,6 +75,7 @@ struct RouteRule {
   enum class Kind {
     kQueue,
     kTask,
+    kFirstTask,
     kFirstPartition,
     kAnyPartition,
     kPartitionField,
@@ -94,6 +95,9 @@ struct RouteRule {
   bool partial = false;
   bool (*is_local)(const google::protobuf::Message& request) = nullptr;
 };
+
+// The fields that lead from a request to one of its nested fields.
+using FieldChain = std::vector<const google::protobuf::FieldDescriptor*>;
 
 // One method of the API. Every transport answers what Methods has, and nothing else.
 struct Method {
@@ -121,6 +125,8 @@ struct Method {
   void (*resolve_name)(const std::shared_ptr<NameResolution>& resolution) = nullptr;
   // Returns whether the request names its task by a unique key (lookup/task_key.h).
   bool (*task_key)(const google::protobuf::Message& request, TaskKey* key) = nullptr;
+  // The fields that may have the uid of an outbox row instead of a task ID (uids/resolve.h). Set by Methods.
+  std::vector<FieldChain> task_id_fields = {};
 };
 
 absl::Span<const Method> Methods();

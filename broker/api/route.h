@@ -38,6 +38,8 @@ struct Single {
 // The partition of the scope's first queue, or of its task. ByTask falls back to the queue if there is no task.
 using ByQueue = Single<RouteRule::Kind::kQueue>;
 using ByTask = Single<RouteRule::Kind::kTask>;
+// The partition of the first task of a WaitTasksRequest.
+using ByFirstTask = Single<RouteRule::Kind::kFirstTask>;
 using FirstPartition = Single<RouteRule::Kind::kFirstPartition>;
 // Every partition gives the same response.
 using AnyPartition = Single<RouteRule::Kind::kAnyPartition>;

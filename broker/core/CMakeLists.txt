@@ -175,6 +175,9 @@ penstock_library(penstock_core
     erasure/request.cc
     erasure/task_remover.cc
     erasure/tree_walk.cc
+    uids/cancellations.cc
+    uids/retention.cc
+    uids/uid_table.cc
   UNIT
     output/collector.cc
     output/outcomes.cc

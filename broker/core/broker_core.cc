@@ -56,6 +56,7 @@
 #include "broker/core/tasks/timers.h"
 #include "broker/core/tasks/watchers.h"
 #include "broker/core/timeouts/enforcer.h"
+#include "broker/core/uids/uid_table.h"
 #include "broker/core/usage/backfill.h"
 #include "broker/core/usage/buckets.h"
 #include "broker/core/wall_times.h"
@@ -224,6 +225,7 @@ struct BrokerCore::Parts {
   output::Streams streams{context, lifecycle, watchers, workflows.env().journals};
   cursors::CursorTable cursor_table{context};
   cursors::SourceTable source_table{context};
+  uids::UidTable uid_table{context, lifecycle, enqueuer, watchers};
   compaction::Sweeper compaction_sweeper{context, lifecycle, dispatcher.cooldowns(), checkpointer};
   usage::Backfill usage_backfill{context};
   declarations::DeclaredSchedules declared_schedules{context, sessions, schedules};
@@ -395,6 +397,10 @@ void BrokerCore::Parts::Apply(Command& command) {
             context.ReplyTo(list.ticket, list.sources ? source_table.List(list) : cursor_table.List(list));
           },
           [&](cursors::SourceCommand& source) { context.ReplyTo(source.ticket, source_table.Apply(source)); },
+          [&](uids::FindCommand& find) {
+            find.wait&& watchers.full() ? context.ReplyTo(find.ticket, TooManyWatchers()) : uid_table.Apply(find);
+          },
+          [&](uids::UpdateCommand& update) { context.ReplyTo(update.ticket, uid_table.Apply(update)); },
           [&](result_cache::GetCommand& get) { cache_entries.Apply(get); },
           [&](result_cache::InvalidateCommand& invalidate) { cache_entries.Apply(invalidate); },
           [&](SessionInput& input) {
@@ -418,6 +424,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](UnwatchCommand& unwatch) {
             watchers.Remove(unwatch.ticket);
             streams.Unfollow(unwatch.ticket);
+            uid_table.Unwatch(unwatch.ticket);
           },
           [&](output::EmitCommand& emit) { context.ReplyTo(emit.ticket, streams.Emit(emit)); },
           [&](output::FollowCommand& follow) { context.ReplyTo(follow.ticket, Follow(follow)); },
@@ -522,13 +529,15 @@ void BrokerCore::Parts::OpenSession(const OpenSessionCommand& command) {
 }
 
 absl::StatusOr<EnqueueReply> BrokerCore::Parts::Submit(const EnqueueCommand& command) {
-  const auto enqueue = [&]() -> absl::StatusOr<EnqueueReply> {
-    if (command.tasks.empty()) return EnqueueReply();
-    if (command.cache_lookups.empty()) return enqueuer.Submit(command);
-    return result_cache::EnqueueWithLookups(context, lifecycle, enqueuer, command);
+  const auto enqueue = [this](const EnqueueCommand& batch) -> absl::StatusOr<EnqueueReply> {
+    if (batch.tasks.empty()) return EnqueueReply();
+    if (batch.cache_lookups.empty()) return enqueuer.Submit(batch);
+    return result_cache::EnqueueWithLookups(context, lifecycle, enqueuer, batch);
   };
-  return command.cursor == nullptr ? enqueue()
-                                   : cursor_table.Advance(*command.cursor, command.principal.get(), enqueue);
+  if (command.cursor == nullptr) return enqueue(command);
+  return cursor_table.Advance(*command.cursor, command.principal.get(), [&] {
+    return command.cursor->uids.empty() ? enqueue(command) : uid_table.EnqueueRows(command, enqueue);
+  });
 }
 
 absl::StatusOr<EnqueueReply> BrokerCore::Parts::SubmitInOrder(EnqueueCommand& command) {

@@ -22,6 +22,7 @@
 #include "broker/core/output/commands.h"
 #include "broker/core/pull/commands.h"
 #include "broker/core/result_cache/commands.h"
+#include "broker/core/uids/commands.h"
 #include "broker/model/cooling.h"
 #include "broker/model/demand.h"
 #include "broker/model/group_backlog.h"
@@ -639,20 +640,19 @@ struct RetryWorkflowCommand {
 };
 
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
-using Command =
-    std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
-                 WatchTaskCommand, UnwatchCommand, ResolveKeyCommand, ListByKeyCommand, CancelTaskCommand,
-                 RetryTaskCommand, UpdateTaskCommand, DeleteTaskCommand, MoveTaskCommand, ExplainTaskCommand,
-                 SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand, RecentBlocksCommand,
-                 QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand,
-                 ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
-                 TakeStatsCommand, SampleQueuesCommand, DemandCommand, GroupBacklogCommand, GetStepsCommand, ListChildrenCommand,
-                 ApplyStepCommand, SignalCommand, RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand,
-                 pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand,
-                 result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand,
-                 cursors::ListCommand, cursors::SourceCommand, compaction::StartCommand, compaction::BudgetCommand,
-                 erasure::EraseCommand, output::EmitCommand, output::FollowCommand, RaiseWarningCommand,
-                 DismissWarningCommand, DeliveriesReleased, SetReleaseCommand, costs::ReportCommand>;
+using Command = std::variant<
+    EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
+    WatchTaskCommand, UnwatchCommand, ResolveKeyCommand, ListByKeyCommand, CancelTaskCommand, RetryTaskCommand,
+    UpdateTaskCommand, DeleteTaskCommand, MoveTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand,
+    ListLanesCommand, ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand,
+    ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand,
+    FollowCoolingsCommand, CoolCommand, TakeStatsCommand, SampleQueuesCommand, DemandCommand, GroupBacklogCommand,
+    GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand, RetryWorkflowCommand, OpenCallbackCommand,
+    FinishCallbackCommand, pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand,
+    result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand,
+    cursors::SourceCommand, compaction::StartCommand, compaction::BudgetCommand, erasure::EraseCommand,
+    output::EmitCommand, output::FollowCommand, RaiseWarningCommand, DismissWarningCommand, DeliveriesReleased,
+    SetReleaseCommand, costs::ReportCommand, uids::FindCommand, uids::UpdateCommand>;
 
 }  // namespace penstock::broker
 

@@ -508,9 +508,10 @@ struct Reply {
   std::variant<std::monostate, EnqueueReply, TaskReply, ResolveKeyReply, ListByKeyReply, CancelReply, RetryReply,
                UpdateReply, MoveReply, ExplainReply, LanesReply, RunningReply, RecentBlocksReply, QueueReply,
                DeadTasksReply, KeysReply, StatusReply, ScheduleReply, SchedulesReply, ThrottleReply, ThrottlesReply,
-               CoolingsReply, stats::Sample, QueueSamplesReply, demand::Count, groups::Scan, WorkflowReply, pull::PollReply,
-               pull::ReportReply, pull::ReceiptsReply, result_cache::CachedResult, result_cache::InvalidateReply,
-               erasure::EraseReply, output::EmitReply, output::FollowReply, cursors::Page>
+               CoolingsReply, stats::Sample, QueueSamplesReply, demand::Count, groups::Scan, WorkflowReply,
+               pull::PollReply, pull::ReportReply, pull::ReceiptsReply, result_cache::CachedResult,
+               result_cache::InvalidateReply, erasure::EraseReply, output::EmitReply, output::FollowReply,
+               cursors::Page, uids::RecordsReply>
       value;
 };
 

@@ -49,6 +49,7 @@ class Shifter {
   void operator()(result_cache::CachedResult&) const {}
   void operator()(result_cache::InvalidateReply&) const {}
   void operator()(cursors::Page&) const {}
+  void operator()(uids::RecordsReply&) const {}
   void operator()(output::EmitReply&) const {}
   void operator()(output::FollowReply& reply) const { Shift(&reply.snapshot); }
   void operator()(pull::ReceiptsReply&) const {}

@@ -6,6 +6,7 @@
 #include "broker/api/access/claims.h"
 #include "broker/api/fields.h"
 #include "broker/api/route.h"
+#include "common/protobuf_compat.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -36,6 +37,13 @@ absl::StatusOr<Destination> ByTask(const Claim& claim, const Placement& placemen
   return Destination{Kind::kOne, partition};
 }
 
+// Partition 0 reports an invalid ID.
+uint8_t PartitionOfFirstTask(const v1::WaitTasksRequest& request, const Placement& placement) {
+  if (request.task_ids().empty()) return 0;
+  const uint8_t partition = TaskId::Parse(request.task_ids(0)).value_or(TaskId()).partition();
+  return partition < placement.partitions() ? partition : uint8_t{0};
+}
+
 // Empty if the claim names no specific queue.
 std::optional<uint8_t> ClaimedPartition(const Claim& claim, const Placement& placement) {
   if (claim.queues.empty() || claim.queues.front() == kAllQueues) return std::nullopt;
@@ -57,6 +65,8 @@ absl::StatusOr<Destination> DestinationOf(const Method& method, const Message& r
       return Destination{Kind::kOne, ClaimedPartition(ClaimOf(method, request), placement).value_or(0)};
     case RouteRule::Kind::kTask:
       return ByTask(ClaimOf(method, request), placement);
+    case RouteRule::Kind::kFirstTask:
+      return Destination{Kind::kOne, PartitionOfFirstTask(*MessageAs<v1::WaitTasksRequest>(&request), placement)};
     case RouteRule::Kind::kFirstPartition:
       return Destination{Kind::kOne, 0};
     case RouteRule::Kind::kAnyPartition:

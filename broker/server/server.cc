@@ -10,6 +10,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/quota/exchange.h"
 #include "broker/api/sign_out/revocation.h"
+#include "broker/api/uids/uid_service.h"
 #include "broker/backup/peer_service.h"
 #include "broker/cluster/addresses.h"
 #include "broker/cluster/store_contents.h"
@@ -296,6 +297,7 @@ absl::Status Server::Parts::StartLink() {
   for (const auto& partition : partitions) backups.push_back(partition->cluster_backups());
   for (size_t i = 1; i < partitions.size(); ++i) partitions.front()->IncludeInBackups(*partitions[i]);
   passed_on.api.services.push_back(backup::MakePeerService(std::move(backups)));
+  passed_on.api.services.push_back(MakeService(uids::UidServiceMethods(), front(), CallerPassedOn));
   // Also without an SQS port, because another broker may have one.
   passed_on.api.services.push_back(MakeService(sqs::Actions(), front(), ForwardedSqsCaller));
   ASSIGN_OR_RETURN(const ListenAddress address, LinkAddress(options.cluster, options.grpc.address));

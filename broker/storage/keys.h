@@ -86,6 +86,7 @@ class Keys {
   std::string Producers(BlockId block) const { return Make('P', block.value()); }
   std::string Relation(TaskId owner, TaskId first) const { return Make('L', owner.value(), first.value()); }
   std::string Erasure(TaskId task) const { return Make('Z', task.value()); }
+  std::string Uid(std::string_view uid) const { return First('N') + std::string(uid); }
   // See core/output/records.h.
   std::string OutputPart(TaskId stream, char kind, uint64_t position) const {
     return Make('O', stream.value(), kind, position);

@@ -13,6 +13,7 @@
 #include "broker/api/lookup/task_key.h"
 #include "broker/api/outbound/budgeted_call.h"
 #include "broker/api/router.h"
+#include "broker/api/uids/resolve.h"
 #include "common/logging.h"
 #include "common/status.h"
 
@@ -223,6 +224,7 @@ class GuardedCall final : public Call {
 
 void RouteCall(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
   if (method.resolve_name != nullptr && RunWithTeamName(method, api, request, response, call)) return;
+  if (!method.task_id_fields.empty() && uids::RunWithUids(method, api, request, response, call)) return;
   if (api.router != nullptr) return api.router->Run(method, request, response, call);
   RunHere(method, api, request, response, call);
 }
@@ -240,6 +242,7 @@ void Run(const Method& method, Api& api, const Message& request, Message* respon
 void Open(const Method& method, Api& api, std::shared_ptr<const Message> request, Caller caller,
           std::shared_ptr<OutStream> stream) {
   stream->SetRecipient(api, caller);
+  if (uids::OpenWithUid(method, api, request, caller, stream)) return;
   if (api.router != nullptr) return api.router->Open(method, std::move(request), std::move(caller), std::move(stream));
   OpenHere(method, api, std::move(request), std::move(caller), std::move(stream));
 }

@@ -83,6 +83,7 @@ const std::string& QueueOfOutcome(const v1::Task& task) {
 
 absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, Message* response) {
   if (Allows(pass, Right::kReadPayloads, kAllQueues)) return absl::OkStatus();
+  if (MessageAs<v1::WaitTasksResponse>(response) != nullptr) return absl::OkStatus();  // WaitTasks checks each task
   if (const auto* stream = MessageAs<v1::StreamOutputResponse>(response)) {
     // StreamOutput checks the task's queue itself. A caller without read-payloads there is the task's producer.
     if (!stream->has_task() || !Allows(pass, Right::kReadPayloads, stream->task().spec().queue())) {

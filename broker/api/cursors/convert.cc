@@ -3,6 +3,8 @@
 #include <memory>
 #include <utility>
 
+#include "broker/api/uids/uid.h"
+
 namespace penstock::broker {
 namespace {
 
@@ -73,6 +75,13 @@ absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::AdvanceCursorRequest& 
   cursors::Cursor next = {request.queue(), request.name(), request.expected_version(), request.value(),
                           request.description()};
   ASSIGN_OR_RETURN(next.seek, ToSeekOutcome(request));
+  if (!request.uids().empty() && request.uids_size() != request.tasks_size()) {
+    return BadField(FieldPath("uids"), "must be empty, or have one entry for each task");
+  }
+  for (const std::string& uid : request.uids()) {
+    next.uids.push_back(uids::ParseUid(uid));
+    sized.bytes += sizeof(std::string) + next.uids.back().size();
+  }
   sized.command.cursor = std::make_shared<const cursors::Cursor>(std::move(next));
   sized.bytes += sizeof(cursors::Cursor) + request.value().size();
   return sized;

@@ -9,6 +9,7 @@
 
 #include "broker/api/calls.h"
 #include "broker/api/cursors/convert.h"
+#include "broker/api/uids/reject_rows.h"
 #include "broker/api/workflows/permissions.h"
 #include "common/crypto/digest.h"
 
@@ -158,6 +159,7 @@ std::vector<Method> SourceMethods() {
   return {
       Unaudited(ByCore<v1::AdvanceCursorRequest, v1::AdvanceCursorResponse, EnqueueReply>(
           kChanges, Right::kEnqueue, scope::Of<ClaimAdvanceCursor>(), route::ByQueue(), ShowAdvancedCursor)),
+      uids::RejectRowsMethod(),
       ByCore<v1::GetCursorRequest, v1::GetCursorResponse, cursors::Page>(
           kAsks, Right::kRead, scope::Of<ClaimGetCursor>(), route::ByQueue(),
           [](auto&, auto& page, auto* out) { ShowCursor(page.items.front(), out->mutable_cursor()); }),

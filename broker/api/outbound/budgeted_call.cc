@@ -10,6 +10,7 @@
 #include "common/logging.h"
 #include "common/protobuf_compat.h"
 #include "common/random.h"
+#include "penstock/v1/task_service.pb.h"
 #include "penstock/v1/worker_service.pb.h"
 
 namespace penstock::broker::outbound {
@@ -17,8 +18,10 @@ namespace {
 
 using google::protobuf::Message;
 
-// `poll` is a LeaseRequest or SQS's ReceiveMessageRequest, on whose library the API does not depend.
+// `poll` is a WaitTasksRequest, a LeaseRequest or SQS's ReceiveMessageRequest, on whose library the API does not
+// depend.
 void DisableWaiting(Message* poll) {
+  if (auto* wait = MessageAs<v1::WaitTasksRequest>(poll)) return wait->mutable_timeout()->Clear();
   if (auto* lease = MessageAs<v1::LeaseRequest>(poll)) return lease->mutable_wait()->Clear();
   poll->GetReflection()->SetInt64(poll, poll->GetDescriptor()->FindFieldByName("wait_time_seconds"), 0);
 }
@@ -85,6 +88,10 @@ class BudgetedCall final : public Call {
   bool is_poll() const { return method_.long_poll && method_.changes; }
 
   bool IsRepeatable() const {
+    if (const auto* waited = MessageAs<v1::WaitTasksResponse>(&response_)) {
+      return std::none_of(waited->entries().begin(), waited->entries().end(),
+                          [this](const auto& entry) { return entry.has_task() && ExpiresSoon(api_, entry.task()); });
+    }
     if (!is_poll()) return !method_.changes && !method_.long_poll;
     if (api_.router == nullptr) return false;
     // Older leaders omit has_steps when they return the same leases again.
@@ -110,7 +117,7 @@ class BudgetedCall final : public Call {
       if (!room.ok()) return Respond(room.status(), nullptr);
       if (IsGone()) return Respond(CallerIsGone(), nullptr);
       slot_.reservation = *std::move(room);
-      if (is_poll()) DisableWaiting(MutableRequest());
+      if (method_.long_poll) DisableWaiting(MutableRequest());
       run_(method_, api_, *request_, &response_, *this);
     });
   }

@@ -13,6 +13,7 @@
 #include "broker/api/spool/enqueue.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/api/tasks/task_walk.h"
+#include "broker/api/tasks/wait_tasks.h"
 #include "broker/api/workflows/permissions.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -185,6 +186,7 @@ std::vector<Method> TaskMethods() {
       search::SearchTasksMethod(),
       lookup::ByIdOrKey<v1::WaitTaskRequest>(LongPoll(Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(
           kAsks, Right::kReadPayloads, scope::Of<ClaimWaitTask>(), route::ByTask(), WaitTask))),
+      WaitTasksMethod(),
       lookup::ByIdOrKey<v1::WatchTaskRequest>(Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(
           kAsks, Right::kRead, scope::Of<ClaimWatchTask>(), route::ByTask(), WatchTask)),
       Shared(Unary<v1::ListTaskLogLinesRequest, v1::ListTaskLogLinesResponse>(kAsks, Right::kRead, scope::Task(),

@@ -35,6 +35,8 @@ struct Cursor {
   uint64_t task_count = 0;
   Seek seek = {};  // an advance sets only `error`; if that is empty, it applies the pending seek
   std::string value_before_reset = {};
+  // Only in an advance: none, or the 16 bytes of each task's uid. Empty for a task without one.
+  std::vector<std::string> uids = {};
 };
 
 enum class Verb : uint8_t { kGet, kReset, kDelete, kSeek, kCancelSeek };

@@ -21,21 +21,6 @@ void PutRelation(CoreContext& context, const std::string& key, records::Relation
   context.forgotten[BucketOf(context.now.wall + check_after)].push_back(key);
 }
 
-// A time after which the task may be gone; nullopt: it is gone. For a task in the history, this is when the last one of
-// its block expires, which saves reading the history.
-absl::StatusOr<std::optional<Time>> RetainedUntil(CoreContext& context, Lifecycle& lifecycle, TaskId id, Time recheck) {
-  const auto task = lifecycle.Load(id);
-  if (task.ok()) return task->record && task->record->forget_time() != 0 ? task->record->forget_time() : recheck;
-  if (!absl::IsNotFound(task.status())) return task.status();
-  const absl::Status erasing = context.commit.Get(Family::kIndex, context.keys.Erasure(id)).status();
-  if (erasing.ok()) return recheck;
-  if (!absl::IsNotFound(erasing)) return erasing;
-  ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, HistoryAddressesOf(context, BlockId(id.block())));
-  Time last = 0;
-  for (const HistoryAddress& address : addresses) last = std::max(last, EndOfBucket(address.bucket));
-  return last > context.now.wall ? std::optional(last) : std::nullopt;
-}
-
 // NotFound: the relation is no longer needed.
 absl::StatusOr<Time> NextCheck(CoreContext& context, Lifecycle& lifecycle, const std::string& key) {
   ASSIGN_OR_RETURN(const auto record, GetRecord<records::RelationRecord>(context.commit, Family::kIndex, key));
@@ -132,6 +117,19 @@ absl::StatusOr<std::optional<Relation>> NextRelation(const CoreContext& context,
   if (key.empty()) return std::nullopt;
   ASSIGN_OR_RETURN(auto record, OpenRecord<records::RelationRecord>(key, value));
   return Relation{std::move(key), std::move(record)};
+}
+
+absl::StatusOr<std::optional<Time>> RetainedUntil(CoreContext& context, Lifecycle& lifecycle, TaskId id, Time recheck) {
+  const auto task = lifecycle.Load(id);
+  if (task.ok()) return task->record && task->record->forget_time() != 0 ? task->record->forget_time() : recheck;
+  if (!absl::IsNotFound(task.status())) return task.status();
+  const absl::Status erasing = context.commit.Get(Family::kIndex, context.keys.Erasure(id)).status();
+  if (erasing.ok()) return recheck;
+  if (!absl::IsNotFound(erasing)) return erasing;
+  ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, HistoryAddressesOf(context, BlockId(id.block())));
+  Time last = 0;
+  for (const HistoryAddress& address : addresses) last = std::max(last, EndOfBucket(address.bucket));
+  return last > context.now.wall ? std::optional(last) : std::nullopt;
 }
 
 void ExpireRelation(CoreContext& context, Lifecycle& lifecycle, const std::string& key) {

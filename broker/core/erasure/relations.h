@@ -36,6 +36,10 @@ absl::Status CopyRelations(CoreContext& context, TaskId owner, TaskId copy, Queu
 absl::StatusOr<std::optional<Relation>> NextRelation(const CoreContext& context, TaskId owner,
                                                      const std::string& after);
 
+// A time after which the task may be gone; nullopt: it is gone. For a task in the history, this is when the last one of
+// its block expires, which saves reading the history. For an unfinished task, it is `recheck`.
+absl::StatusOr<std::optional<Time>> RetainedUntil(CoreContext& context, Lifecycle& lifecycle, TaskId id, Time recheck);
+
 // Deletes the relation, or puts it on a later expiry list if a deletion can still reach it.
 void ExpireRelation(CoreContext& context, Lifecycle& lifecycle, const std::string& key);
 

@@ -7,6 +7,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "broker/core/erasure/relations.h"
 #include "common/coding.h"
+#include "penstock/internal/v1/uids.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -34,6 +35,20 @@ void AuditExpiryLists(AuditReader& reader) {
   });
   if (!unlisted_cache_keys.empty())
     reader.Problem("{} cache entries are on no expiry list", unlisted_cache_keys.size());
+}
+
+void AuditUids(AuditReader& reader) {
+  absl::flat_hash_set<std::string> unlisted;
+  reader.Each(Family::kIndex, 'N', [&](std::string_view key, std::string_view value) {
+    reader.Read<records::UidRecord>(key, value, "the record of a uid");
+    unlisted.emplace(key);
+  });
+  if (unlisted.empty()) return;
+  reader.Each(Family::kIndex, 'X', [&](std::string_view key, std::string_view value) {
+    Decoder decoder(OpenValue(key, value).value_or(""));  // AuditExpiryLists reports corruption
+    while (decoder.ok() && !decoder.done()) unlisted.erase(std::string(decoder.Bytes()));
+  });
+  if (!unlisted.empty()) reader.Problem("{} uids are on no expiry list", unlisted.size());
 }
 
 void AuditSchedules(AuditReader& reader) {
@@ -125,6 +140,7 @@ void AuditIndependentRecords(AuditReader& reader) {
 
 void AuditFeatureRecords(AuditReader& reader) {
   AuditExpiryLists(reader);
+  AuditUids(reader);
   AuditSchedules(reader);
   AuditThrottles(reader);
   AuditIndependentRecords(reader);

@@ -7,6 +7,7 @@
 
 #include "broker/storage/records.h"
 #include "common/status.h"
+#include "penstock/internal/v1/uids.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -20,6 +21,15 @@ absl::Status SaveErasures(RecordCopier& copier) {
     }));
   }
   return absl::OkStatus();
+}
+
+absl::Status SaveUids(RecordCopier& copier) {
+  return copier.EachOf(Family::kIndex, 'N', [&](std::string_view key, std::string_view value) -> absl::Status {
+    ASSIGN_OR_RETURN(const auto record, OpenRecord<records::UidRecord>(key, value));
+    copier.rebuilt().commit.Put(Family::kIndex, key, value);
+    copier.rebuilt().forgotten[BucketOf(record.keep_until())].emplace_back(key);
+    return absl::OkStatus();
+  });
 }
 
 absl::Status SaveSources(RecordCopier& copier) {
@@ -86,6 +96,7 @@ absl::StatusOr<uint64_t> RepairFeatureRecords(RecordCopier& copier, Time now, Re
   RETURN_IF_ERROR(SaveSchedules(copier, now, report));
   RETURN_IF_ERROR(SaveCursors(copier, &highest_version));
   RETURN_IF_ERROR(SaveSources(copier));
+  RETURN_IF_ERROR(SaveUids(copier));
   RETURN_IF_ERROR(CopyUnchangedRecords(copier));
   return highest_version;
 }

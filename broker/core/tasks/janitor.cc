@@ -10,6 +10,7 @@
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/state_codec.h"
 #include "broker/core/tenancy/producers.h"
+#include "broker/core/uids/retention.h"
 #include "broker/core/usage/buckets.h"
 #include "fmt/format.h"
 
@@ -166,6 +167,9 @@ bool Janitor::ForgetBuckets() {
         continue;
       } else if (kind == 'L') {
         erasure::ExpireRelation(context_, lifecycle_, target);
+        continue;
+      } else if (kind == 'N') {
+        uids::ExpireUid(context_, lifecycle_, target);
         continue;
       } else if (kind == 'P') {
         tenancy::ExpireProducers(context_, target);

@@ -16,7 +16,9 @@ class Watchers {
  public:
   explicit Watchers(CoreContext& context) : context_(context) {}
 
-  bool full() const { return tasks_.size() + subscribers_.size() >= context_.options.max_watchers; }
+  bool full() const { return tasks_.size() + subscribers_.size() + awaited_uids_ >= context_.options.max_watchers; }
+  // Waits for outbox rows count towards the same limit.
+  void set_awaited_uids(size_t count) { awaited_uids_ = count; }
   void Add(const WatchTaskCommand& command);
   void Remove(Ticket ticket);
 
@@ -48,6 +50,7 @@ class Watchers {
   absl::flat_hash_map<Ticket, TaskId> tasks_;
   absl::flat_hash_map<Ticket, QueueId> subscribers_;
   absl::btree_map<std::pair<QueueId, Ticket>, std::string> subscribed_types_;  // empty: all types
+  size_t awaited_uids_ = 0;
 };
 
 }  // namespace penstock::broker

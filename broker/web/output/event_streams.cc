@@ -6,6 +6,7 @@
 
 #include "absl/strings/numbers.h"
 #include "broker/api/access/guard.h"
+#include "broker/api/uids/uid.h"
 #include "broker/web/connect_error.h"
 #include "broker/web/output/events.h"
 #include "broker/web/resources.h"
@@ -182,7 +183,7 @@ void EventStreams::Start(std::string_view task_id, Caller caller, const std::opt
   // This status stops an EventSource that its page has not closed.
   if (exchange->request.Header("last-event-id") == kFinalEventId) return exchange->Answer(204, "");
   const absl::StatusOr<TaskId> task = CheckTaskId(FieldPath("task_id"), task_id);
-  if (!task.ok()) return RejectReader(*exchange, task.status());
+  if (!task.ok() && uids::ParseUid(task_id).empty()) return RejectReader(*exchange, task.status());
   const absl::StatusOr<uint64_t> after = RequestedPosition(exchange->request);
   if (!after.ok()) return RejectReader(*exchange, after.status());
   if (static_cast<size_t>(seat_.use_count()) > max_readers_) {
@@ -196,7 +197,7 @@ void EventStreams::Start(std::string_view task_id, Caller caller, const std::opt
   }
   exchange->reservation = seat_;
   const auto request = std::make_shared<v1::StreamOutputRequest>();
-  request->set_task_id(task->ToString());
+  request->set_task_id(std::string(task_id));
   request->set_after_position(*after);
   const auto stream = std::make_shared<EventStream>(exchange, link);
   exchange->OnGone([stream] { stream->End(CallerIsGone()); });
