@@ -222,9 +222,11 @@ void ConnectHandler::Add(ConnectMethod method) {
 absl::Status ConnectHandler::ReadRequest(const ConnectMethod& method, ConnectCall* call) const {
   const HttpRequest& http = call->http();
   if (admit_ != nullptr) RETURN_IF_ERROR(admit_(http));
-  const auto too_large = [this] {
+  const auto too_large = [this, &method] {
+    const bool is_batch = method.descriptor->name() == "EnqueueMany";
     return absl::ResourceExhaustedError(fmt::format(
-        "the request is larger than {} (limits.message), or twice that as JSON", FormatSize(message_bytes_max_)));
+        "the request is larger than {} (limits.message), or twice that as JSON{}", FormatSize(message_bytes_max_),
+        is_batch ? "; send the tasks in several requests, as a library's enqueue_all does" : ""));
   };
   if (http.body_state == HttpRequest::Body::kTooLarge) return too_large();
   if (http.body_state == HttpRequest::Body::kNoRoom) {

@@ -310,7 +310,8 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertMany(const RepeatedPtrField<v1::Tas
                                                   Time now) {
   if (tasks.empty()) return BadField(FieldPath("tasks"), "is required");
   if (static_cast<size_t>(tasks.size()) > limits.tasks_per_call) {
-    return BadField(FieldPath("tasks"), fmt::format("must have 1 to {} entries (limits.tasks_per_call), got {}",
+    return BadField(FieldPath("tasks"), fmt::format("must have 1 to {} entries (limits.tasks_per_call), got {}; to "
+                                                    "enqueue any number of tasks, use a library's enqueue_all",
                                                     limits.tasks_per_call, tasks.size()));
   }
   return ConvertTasks(FieldPath("tasks"), true, static_cast<size_t>(tasks.size()), tasks.data(), limits, now,

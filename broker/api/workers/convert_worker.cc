@@ -104,8 +104,7 @@ absl::Status ConvertCool(const FieldPath& at, v1::CoolScope scope, std::optional
 // The tasks that a completion brings.
 absl::Status ConvertEnqueue(const FieldPath& at, const v1::TaskOutcome::Completed& completed, const ApiLimits& limits,
                             Time now, TaskOutcome* outcome) {
-  RETURN_IF_ERROR(CheckCount(FieldPath(at, "enqueue"), static_cast<size_t>(completed.enqueue_size()),
-                             limits.enqueued_by_completion));
+  RETURN_IF_ERROR(CheckFollowUpCount(FieldPath(at, "enqueue"), completed.enqueue(), limits));
   ASSIGN_OR_RETURN(Sized<EnqueueCommand> sized, ToTasks(FieldPath(at, "enqueue"), completed.enqueue(), limits, now));
   if (!sized.command.cache_lookups.empty()) {
     const FieldPath task(at, "enqueue", static_cast<int>(sized.command.cache_lookups.front().index));

@@ -10,10 +10,17 @@
 
 namespace penstock::broker {
 
+absl::Status CheckFollowUpCount(const FieldPath& at, const FollowUpSpecs& tasks, const ApiLimits& limits) {
+  if (static_cast<size_t>(tasks.size()) <= limits.enqueued_by_completion) return absl::OkStatus();
+  return BadField(at, fmt::format("must have at most {} entries, got {}; for more tasks, use map in a workflow, or a "
+                                  "client's enqueue_all",
+                                  limits.enqueued_by_completion, tasks.size()));
+}
+
 absl::Status CheckStoredFollowUps(const FieldPath& at, const FollowUpSpecs& tasks, const ApiLimits& limits, Time now,
                                   std::string_view remedy) {
   if (tasks.empty()) return absl::OkStatus();
-  RETURN_IF_ERROR(CheckCount(at, static_cast<size_t>(tasks.size()), limits.enqueued_by_completion));
+  RETURN_IF_ERROR(CheckFollowUpCount(at, tasks, limits));
   size_t bytes = 0;
   for (const v1::TaskSpec& task : tasks) {
     if (task.has_cache()) return BadField(at, "cannot use the cache; enqueue such a task with a client");
@@ -37,7 +44,7 @@ absl::StatusOr<std::string> ToCheckpointFollowUps(const FieldPath& at, bool has_
                                                   const ApiLimits& limits, Time now, const Pass* pass) {
   if (tasks.empty()) return std::string();
   if (!has_checkpoint) return BadField(at, "requires checkpoint");
-  RETURN_IF_ERROR(CheckStoredFollowUps(at, tasks, limits, now, "enqueue them with a client"));
+  RETURN_IF_ERROR(CheckStoredFollowUps(at, tasks, limits, now, "enqueue them with a client's enqueue_all"));
   RETURN_IF_ERROR(CheckMayEnqueueFollowUps(pass, tasks));
   v1::Delivery delivery;
   *delivery.mutable_follow_ups() = tasks;

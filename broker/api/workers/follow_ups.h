@@ -18,6 +18,8 @@ struct Pass;
 
 using FollowUpSpecs = google::protobuf::RepeatedPtrField<v1::TaskSpec>;
 
+// Also for the follow-up tasks of a completion.
+absl::Status CheckFollowUpCount(const FieldPath& at, const FollowUpSpecs& tasks, const ApiLimits& limits);
 // `remedy` ends the message for tasks that are too large. `now` is wall time.
 absl::Status CheckStoredFollowUps(const FieldPath& at, const FollowUpSpecs& tasks, const ApiLimits& limits, Time now,
                                   std::string_view remedy);

@@ -267,7 +267,10 @@ TEST_F(ConvertWorkTest, WrongTaskOfACompletionIsAFailure) {
 TEST_F(ConvertWorkTest, TooManyTasksOfACompletionAreAFailure) {
   v1::TaskOutcome::Completed* completed = AddOutcome()->mutable_completed();
   for (int i = 0; i < 1'001; ++i) completed->add_enqueue();
-  ExpectTakenAsFailure("completed.enqueue: must have at most 1000 entries, got 1001", OutcomeKind::kRejected);
+  ExpectTakenAsFailure(
+      "completed.enqueue: must have at most 1000 entries, got 1001; for more tasks, use map in a workflow, or a "
+      "client's enqueue_all",
+      OutcomeKind::kRejected);
 }
 
 TEST_F(ConvertWorkTest, NoOutcomeAtAllIsAFailure) {
