@@ -40,6 +40,9 @@ struct SourceCursor {
   std::string seek_error = {};  // the reason for the rejection; at most 1,024 bytes of UTF-8
 
   std::string value_before_reset = {};  // set by GetCursor, until the cursor changes again
+
+  // Input only, for outbox rows: one uid for each task of AdvanceCursor, by which requests can name that task.
+  std::vector<std::string> uids = {};
 };
 
 struct AdvancedCursor {

@@ -99,6 +99,10 @@ absl::StatusOr<AdvancedCursor> Advance(GrpcCalls& calls, const SourceCursor& cur
   request.set_expected_version(cursor.version);
   request.set_value(cursor.value);
   request.set_description(cursor.description);
+  for (const std::string& uid : cursor.uids) {
+    RETURN_IF_ERROR(RequireUtf8("uids", uid));
+    request.add_uids(uid);
+  }
   const absl::Duration timeout = tasks.empty() ? absl::ZeroDuration() : tasks.front().options.timeout;
   const TraceContext trace = CurrentTrace();
   for (size_t i = 0; i < tasks.size(); ++i) {

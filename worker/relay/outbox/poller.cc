@@ -11,6 +11,7 @@
 #include "common/status_details.h"
 #include "fmt/format.h"
 #include "worker/relay/outbox/cursor_value.h"
+#include "worker/relay/outbox/rejections.h"
 
 namespace penstock::relay::outbox {
 namespace {
@@ -189,7 +190,7 @@ absl::StatusOr<std::vector<Batch>> Poller::ReadBatches(const std::vector<int64_t
   for (Row& row : rows) {
     absl::StatusOr<NewTask> task = converter.ToTask(row);
     if (!task.ok()) {
-      rejected_.push_back({row.key, std::string(task.status().message())});
+      rejected_.push_back({row.key, std::string(task.status().message()), row.queue});
       if (MayHaveFifoKey(row)) interrupted.insert(row.queue);
       continue;
     }
@@ -242,10 +243,25 @@ absl::Status Poller::UpdateTable() {
   RETURN_IF_ERROR(
       source_.CommitProgress(std::exchange(task_counts_, {}), table_.DeleteStatements(std::exchange(enqueued_, {}))));
   RETURN_IF_ERROR(table_.SetErrors(std::exchange(waiting_, {})));
-  if (rejected_.empty()) return absl::OkStatus();
-  const size_t count = rejected_.size();
-  const int64_t id = rejected_.front().key.id;
-  RETURN_IF_ERROR(table_.SetErrors(std::exchange(rejected_, {})));
+  std::map<std::string, std::vector<RowError>> by_queue;  // empty: invalid names
+  for (RowError& row : std::exchange(rejected_, {})) {
+    const std::string queue = ProblemOfName(row.queue).empty() ? row.queue : "";
+    by_queue[queue].push_back(std::move(row));
+  }
+  for (auto& [queue, rows] : by_queue) RETURN_IF_ERROR(Reject(queue, std::move(rows)));
+  return absl::OkStatus();
+}
+
+// The broker is told first. Until its error is set, a row stays pending and is rejected again, also after a crash.
+absl::Status Poller::Reject(const std::string& queue, std::vector<RowError> rows) {
+  if (absl::Status reported = ReportRejections(context_.client(), rows); !reported.ok()) {
+    if (queue.empty()) return reported;
+    Pause(queue, reported, /*made_progress=*/false);
+    return absl::OkStatus();
+  }
+  const size_t count = rows.size();
+  const int64_t id = rows.front().key.id;
+  RETURN_IF_ERROR(table_.SetErrors(std::move(rows)));
   context_.CountRejected(count);
   // The errors may quote a row's headers.
   LogFor("relay").warn("rejected outbox rows; see their error column source={} rows={} id={}", context_.name(), count,

@@ -55,6 +55,8 @@ class Poller {
   // Step 4.
   absl::Status Send(std::vector<Batch> batches);
   absl::Status UpdateTable();
+  // `queue` is empty for rows with an invalid one.
+  absl::Status Reject(const std::string& queue, std::vector<RowError> rows);
   void Pause(const std::string& queue, const absl::Status& cause, bool made_progress);
 
   Table& table_;

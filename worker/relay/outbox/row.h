@@ -22,6 +22,7 @@ struct RowKey {
 struct RowError {
   RowKey key;
   std::string message;
+  std::string queue = {};  // of a rejected row
 };
 
 struct Row {
@@ -44,7 +45,7 @@ std::string FifoKeyOf(std::string_view options);
 // Parses options only once for consecutive rows with equal options.
 class RowConverter {
  public:
-  // The client and the broker validate the task further.
+  // The task's last tag is the uid. The client and the broker validate the task further.
   absl::StatusOr<NewTask> ToTask(const Row& row);
 
  private:

@@ -38,7 +38,7 @@ bool SmallerBatchMayPass(const absl::Status& status) {
 
 // Also takes the later rows of its FIFO key out of the batch. They stay pending.
 RowError TakeInvalidRow(size_t index, const absl::Status& error, Batch* batch) {
-  RowError row = {batch->keys[index], std::string(error.message())};
+  RowError row = {batch->keys[index], std::string(error.message()), batch->queue};
   if (row.message.starts_with("tasks[")) row.message.replace(0, row.message.find(']') + 1, "task");
   if (row.message.empty()) row.message = error.ToString();
   const std::string key = batch->tasks[index].options.key;
@@ -60,6 +60,7 @@ absl::Status EnqueueFirstRows(SourceContext& context, const std::string& identit
   cursor.value = EncodeCursorValue(identity, &keys);
   cursor.description = DescribeCursor(keys.back().id, batch.number);
   std::vector<NewTask> tasks(batch.tasks.data(), batch.tasks.data() + keys.size());
+  for (const NewTask& task : tasks) cursor.uids.push_back(task.options.tags.back());  // see RowConverter
   ASSIGN_OR_RETURN(const AdvancedCursor advanced, context.client().AdvanceCursor(cursor, std::move(tasks)));
   context.CountEnqueued(keys.size());
   result->cursor_version = advanced.version;
