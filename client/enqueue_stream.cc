@@ -52,8 +52,9 @@ size_t BytesIn(const v1::TaskSpec& task) {
 absl::Status TooLarge(int tasks, size_t bytes, size_t bytes_max) {
   return FieldOverLimit(
       tasks == 1 ? "tasks[0].payload" : "tasks",
-      fmt::format("the request is {} bytes, but the broker accepts at most {} ({}); see limits.message",
-                  FormatCount(bytes), FormatCount(bytes_max), FormatSize(bytes_max)),
+      fmt::format("the request is {} bytes, but the broker accepts at most {} ({}); see limits.message, or {}",
+                  FormatCount(bytes), FormatCount(bytes_max), FormatSize(bytes_max),
+                  tasks == 1 ? "pass large data in EnqueueOptions::files" : "use EnqueueAll, which splits the tasks"),
       "limits.message");
 }
 

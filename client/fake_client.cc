@@ -5,7 +5,10 @@
 #include <utility>
 
 #include "client/callback_scope.h"
+#include "client/files/spec.h"
+#include "client/files/uploads.h"
 #include "client/lookup/keys.h"
+#include "client/many/enqueue_all.h"
 #include "client/middleware/apply.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
@@ -39,8 +42,16 @@ TaskInfo FakeClient::Known::Tell() const {
   all.key = options.key;
   all.group = options.group;
   all.output_entries = output.size();
+  if (info.state != TaskState::kCompleted) all.files.clear();
+  const bool ended = info.state == TaskState::kCompleted || info.state == TaskState::kCancelled;
+  for (const auto& [name, source] : options.files) {
+    v1::TaskFile file;
+    if ((!ended || options.keep_input.value_or(false)) && file_transfer::FillFile("files", name, source, &file).ok()) {
+      all.input_files.push_back(file_transfer::ToFile(file));
+    }
+  }
   // A broker keeps no more of these.
-  if (info.state == TaskState::kCompleted || info.state == TaskState::kCancelled) return all;
+  if (ended) return all;
   all.payload = task.payload;
   all.content_type = options.content_type;
   all.headers = options.headers;
@@ -102,6 +113,17 @@ absl::StatusOr<std::vector<EnqueueResult>> FakeClient::Add(std::vector<NewTask> 
   return results;
 }
 
+absl::StatusOr<std::vector<EnqueueResult>> FakeClient::UploadAndAdd(std::vector<NewTask> tasks) {
+  file_transfer::Uploads uploads(*this);
+  RETURN_IF_ERROR(uploads.Add(tasks));
+  return Add(std::move(tasks));
+}
+
+EnqueueAllResult FakeClient::EnqueueGenerated(const TaskGenerator& next) {
+  return many_tasks::EnqueueAll(*this, middleware_, next,
+                                [this](std::vector<NewTask> tasks) { return Add(std::move(tasks)); });
+}
+
 EnqueueResult FakeClient::AddLocked(NewTask task) {
   EnqueueOptions& options = task.options;
   const TaskId id(0, next_id_, 0);
@@ -137,7 +159,7 @@ EnqueueResult FakeClient::AddLocked(NewTask task) {
 void FakeClient::EnqueueAsync(NewTask task, EnqueueCallback done) {
   failures_.Watch(1, done);
   const absl::Status applied = enqueue_chain::Apply(middleware_, task);
-  const auto results = applied.ok() ? Add({std::move(task)}) : applied;
+  const auto results = applied.ok() ? UploadAndAdd({std::move(task)}) : applied;
   CallbackScope scope;
   if (!results.ok()) return done(results.status());
   done(results->front());
@@ -146,7 +168,7 @@ void FakeClient::EnqueueAsync(NewTask task, EnqueueCallback done) {
 void FakeClient::EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) {
   failures_.Watch(tasks.size(), done);
   const absl::Status applied = enqueue_chain::ApplyToAll(middleware_, tasks);
-  auto results = applied.ok() ? Add(std::move(tasks)) : applied;
+  auto results = applied.ok() ? UploadAndAdd(std::move(tasks)) : applied;
   CallbackScope scope;
   done(std::move(results));
 }
@@ -182,6 +204,7 @@ absl::Status FakeClient::End(TaskId id, TaskState state, std::string text) {
     TaskInfo& info = known.info;
     info.state = state;
     info.end_time = WallNow();
+    if (state != TaskState::kCompleted) info.files.clear();
     if (state == TaskState::kDead) {
       info.dead_reason = "rejected";
       info.attempts.push_back({.number = ++info.attempt, .outcome = "failed", .error_message = std::move(text)});
@@ -342,7 +365,7 @@ std::shared_ptr<void> FakeClient::Watch(TaskId id, WatchCallback changed) {
   return nullptr;
 }
 
-absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) const {
+absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter, bool all_queues) const {
   if (filter.start_create_time || filter.end_create_time || !filter.error.empty() || !filter.where.empty() ||
       !filter.text.empty()) {
     return absl::UnimplementedError(
@@ -356,9 +379,9 @@ absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) c
         filter.tag.empty() || std::find(info.tags.begin(), info.tags.end(), filter.tag) != info.tags.end();
     // A fake runs no steps, so none of its tasks has a parent.
     if (filter.parent || filter.stopped || !filter.release.empty() || (filter.workflows && !info.is_workflow)) continue;
-    if (info.queue == filter.queue && IsOrAny(filter.states, info.state) && IsOrAny(filter.type, info.type) && tagged &&
-        IsOrAny(filter.key, info.key) && IsOrAny(filter.group, info.group) &&
-        IsOrAny(filter.unique_key, info.unique_key)) {
+    if ((all_queues || info.queue == filter.queue) && IsOrAny(filter.states, info.state) &&
+        IsOrAny(filter.type, info.type) && tagged && IsOrAny(filter.key, info.key) &&
+        IsOrAny(filter.group, info.group) && IsOrAny(filter.unique_key, info.unique_key)) {
       found.push_back(id);
     }
   }
@@ -367,11 +390,13 @@ absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) c
 
 absl::StatusOr<TaskPage> FakeClient::ListTasks(const TaskFilter& filter, int page_size, const std::string& page_token) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
-  ASSIGN_OR_RETURN(const std::vector<TaskId> found, Find(filter));
+  const bool newest_first = filter.queue.empty();
+  ASSIGN_OR_RETURN(std::vector<TaskId> found, Find(filter, /*all_queues=*/newest_first));
+  if (newest_first) std::reverse(found.begin(), found.end());
   TaskPage page;
   MutexLock lock(mu_);
   for (TaskId id : found) {
-    if (id.ToString() <= page_token) continue;
+    if (!page_token.empty() && (newest_first ? id.ToString() >= page_token : id.ToString() <= page_token)) continue;
     if (static_cast<int>(page.tasks.size()) == page_size) {
       page.next_page_token = page.tasks.back().id.ToString();
       break;
@@ -380,6 +405,7 @@ absl::StatusOr<TaskPage> FakeClient::ListTasks(const TaskFilter& filter, int pag
     info.payload.clear();
     info.result.clear();
     info.attempts.clear();
+    info.files.clear();
     page.tasks.push_back(std::move(info));
   }
   return page;

@@ -27,6 +27,12 @@ namespace penstock {
 //   ASSERT_EQ(client.EnqueuedOfType("mail.welcome").size(), 1);
 class FakeClient : public Client {
  public:
+  using Client::CancelTask;
+  using Client::GetTask;
+  using Client::WaitAsync;
+  using Client::WaitTask;
+  using Client::Watch;
+
   FakeClient() = default;
   // As ClientOptions::enqueue_middleware.
   explicit FakeClient(std::vector<EnqueueMiddleware> enqueue_middleware) : middleware_(std::move(enqueue_middleware)) {}
@@ -60,6 +66,14 @@ class FakeClient : public Client {
   // Visits the items of AddOutput, and waits until the test ends the task. There are no restart markers.
   absl::Status Stream(TaskId id, const TaskStreamCallback& visit, const TaskStreamOptions& options = {}) override;
   void AddOutput(TaskId id, std::string json, std::string step = "");
+  // Files are kept in memory, with the broker's default size limit. Enqueued() shows each source as a File.
+  absl::StatusOr<File> UploadFile(const std::string& queue, const std::string& name, const FileSource& source,
+                                  absl::Duration keep_for = absl::Hours(1)) override;
+  absl::Status AbortUpload(const std::string& queue, const File& file) override;
+  absl::Status Download(const TaskRef& task, const std::string& name, const FileSink& sink,
+                        FileOptions options = {}) override;
+  // Adds an output file as a handler would. Complete publishes it, and any other end drops it.
+  absl::StatusOr<File> Attach(TaskId id, const std::string& name, const FileSource& source);
   // Calls `changed` once, with the task as it is.
   std::shared_ptr<void> Watch(TaskId id, WatchCallback changed) override;
   // Tells of tasks that the test ends or the code under test cancels, from the thread that does it.
@@ -81,7 +95,8 @@ class FakeClient : public Client {
                                                     const DeleteTaskOptions& options = {}) override;
   absl::StatusOr<TaskId> FindTaskByKey(const std::string& queue, const std::string& unique_key) override;
   absl::StatusOr<TaskId> FindTask(const UniqueKeyHolder& key, std::optional<absl::Duration> timeout = {}) override;
-  // In the order of their enqueue. Knows queue, states, type, tag, keys and group of a filter; Unimplemented with more.
+  // In the order of their enqueue, or newest first without a queue. Knows queue, states, type, tag, keys and group of a
+  // filter; Unimplemented with more.
   absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size = 100,
                                      const std::string& page_token = "") override;
   BulkClient& Bulk() override { return bulk_; }
@@ -108,10 +123,12 @@ class FakeClient : public Client {
     SubscribeCallback told;
   };
 
+  EnqueueAllResult EnqueueGenerated(const TaskGenerator& next) override;
+  absl::StatusOr<std::vector<EnqueueResult>> UploadAndAdd(std::vector<NewTask> tasks);
   absl::StatusOr<std::vector<EnqueueResult>> Add(std::vector<NewTask> tasks);
   EnqueueResult AddLocked(NewTask task) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   absl::StatusOr<TaskInfo> InfoLocked(TaskId id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  absl::StatusOr<std::vector<TaskId>> Find(const TaskFilter& filter) const;
+  absl::StatusOr<std::vector<TaskId>> Find(const TaskFilter& filter, bool all_queues = false) const;
   // Oldest first. NotFound if there are none.
   absl::StatusOr<std::vector<TaskInfo>> FindAllByKey(const UniqueKeyHolder& key) const;
   absl::Status Forget(TaskId id);
@@ -145,6 +162,7 @@ class FakeClient : public Client {
   std::map<TaskId, Known> tasks_ ABSL_GUARDED_BY(mu_);
   std::map<std::string, TaskId> unique_ ABSL_GUARDED_BY(mu_);  // by queue, type, group and key
   std::map<TaskId, TaskExplanation> explanations_ ABSL_GUARDED_BY(mu_);
+  std::map<std::string, std::shared_ptr<const std::string>> contents_ ABSL_GUARDED_BY(mu_);  // by file ID
   std::vector<std::weak_ptr<Subscription>> subscriptions_ ABSL_GUARDED_BY(mu_);
 };
 

@@ -19,6 +19,7 @@
 #include "penstock/v1/bulk_service.pb.h"
 #include "penstock/v1/cluster_service.pb.h"
 #include "penstock/v1/dev_service.pb.h"
+#include "penstock/v1/file_service.pb.h"
 #include "penstock/v1/output_service.pb.h"
 #include "penstock/v1/schedule_service.pb.h"
 #include "penstock/v1/source_service.pb.h"
@@ -41,7 +42,8 @@ absl::StatusOr<const google::protobuf::MethodDescriptor*> FindUnaryMethod(const 
         v1::GetClusterRequest::descriptor(), v1::AdvanceClockRequest::descriptor(),
         v1::GetScheduleRequest::descriptor(), v1::GetStatsRequest::descriptor(), v1::GetTaskRequest::descriptor(),
         v1::GetThrottleRequest::descriptor(), v1::WorkRequest::descriptor(), v1::GetWorkflowRequest::descriptor(),
-        v1::GetCursorRequest::descriptor(), v1::ReadBroadcastRequest::descriptor(), v1::EmitRequest::descriptor()}) {
+        v1::GetCursorRequest::descriptor(), v1::ReadBroadcastRequest::descriptor(), v1::EmitRequest::descriptor(),
+        v1::ReadFileRequest::descriptor()}) {
     const google::protobuf::ServiceDescriptor& service = *anchor->file()->service(0);
     for (int i = 0; i < service.method_count(); ++i) {
       const google::protobuf::MethodDescriptor* method = service.method(i);

@@ -11,6 +11,8 @@
 #include "client/cache/calls.h"
 #include "client/callback_scope.h"
 #include "client/enqueue_stream.h"
+#include "client/files/calls.h"
+#include "client/files/uploads.h"
 #include "client/fork_guard.h"
 #include "client/generic_call.h"
 #include "client/grpc_calls.h"
@@ -18,6 +20,8 @@
 #include "client/grpc_deletion.h"
 #include "client/grpc_workflows.h"
 #include "client/lookup/keys.h"
+#include "client/many/enqueue_all.h"
+#include "client/many/wait_all.h"
 #include "client/middleware/apply.h"
 #include "client/pending_enqueues.h"
 #include "client/proto_time.h"
@@ -95,6 +99,7 @@ class GrpcClient : public Client {
     const bool blocking = BlockingCall::Consume(this);
     failures_->Watch(1, done);
     if (absl::Status status = ApplyMiddleware(task); !status.ok()) return CallBack(done, std::move(status));
+    if (file_transfer::NeedsUpload(task)) return CallBack(done, UploadAndEnqueue(std::move(task)));
     Send(std::move(task), blocking, std::move(done));
   }
 
@@ -117,10 +122,20 @@ class GrpcClient : public Client {
     const bool blocking = BlockingCall::Consume(this);
     failures_->Watch(tasks.size(), done);
     if (tasks.empty()) return CallBack(done, std::vector<EnqueueResult>());
-    if (tasks.size() > 10'000) return CallBack(done, InvalidField("tasks", "must be at most 10,000"));
+    if (tasks.size() > 10'000) {
+      return CallBack(done, InvalidField("tasks", "must be at most 10,000; use EnqueueAll, which splits the tasks"));
+    }
     if (absl::Status status = enqueue_chain::ApplyToAll(options_.enqueue_middleware, tasks); !status.ok()) {
       return CallBack(done, std::move(status));
     }
+    if (std::any_of(tasks.begin(), tasks.end(), file_transfer::NeedsUpload)) {
+      return CallBack(done, UploadAndEnqueueMany(std::move(tasks)));
+    }
+    SendMany(std::move(tasks), blocking, std::move(done));
+  }
+
+  // Enqueues tasks that have passed the middleware.
+  void SendMany(std::vector<NewTask> tasks, bool blocking, EnqueueManyCallback done) {
     const absl::Duration deadline = DeadlineOf(tasks[0].options.timeout);
     std::vector<v1::TaskSpec> specs(tasks.size());
     const TraceContext trace = CurrentTrace();
@@ -146,8 +161,12 @@ class GrpcClient : public Client {
   }
 
   absl::StatusOr<TaskInfo> GetTask(TaskId id, bool include_payload) override {
+    return GetTaskByUid(id.ToString(), include_payload);
+  }
+
+  absl::StatusOr<TaskInfo> GetTaskByUid(const std::string& uid, bool include_payload) override {
     v1::GetTaskRequest request;
-    request.set_task_id(id.ToString());
+    request.set_task_id(uid);
     request.set_include_payload(include_payload);
     ASSIGN_OR_RETURN(auto response, calls_.Ask(&Stub::GetTask, request));
     return ToTaskInfo(std::move(*response.mutable_task()));
@@ -163,6 +182,59 @@ class GrpcClient : public Client {
 
   std::shared_ptr<void> Watch(TaskId id, WatchCallback changed) override {
     return WatchTask(options_, RouteForStream(), id, std::move(changed));
+  }
+
+  std::shared_ptr<void> WatchByUid(const std::string& uid, WatchCallback changed) override {
+    return WatchTask(options_, RouteForStream(), uid, std::move(changed));
+  }
+
+  absl::StatusOr<TaskInfo> WaitTaskByUid(const std::string& uid, const std::string& type,
+                                         absl::Duration timeout) override {
+    RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+    return waits_->Await(uid, ElapsedNow() + timeout, /*until_failure=*/false, type);
+  }
+
+  void WaitAsyncByUid(const std::string& uid, absl::Duration timeout, WaitCallback done) override {
+    waits_->Add(uid, ElapsedNow() + timeout, std::move(done));
+  }
+
+  absl::StatusOr<bool> CancelTaskByUid(const std::string& uid, const std::string& reason) override {
+    ASSIGN_OR_RETURN(const auto response, Cancel(uid, reason));
+    return response.state() == v1::TASK_STATE_CANCELLED;
+  }
+
+  absl::StatusOr<std::vector<absl::StatusOr<TaskInfo>>> WaitTasks(const std::vector<TaskRef>& tasks,
+                                                                  absl::Duration timeout) override {
+    GrpcCalls long_calls(options_, RouteForStream());
+    return many_tasks::WaitTasks(long_calls, tasks, timeout);
+  }
+
+  EnqueueAllResult EnqueueGenerated(const TaskGenerator& next) override {
+    return many_tasks::EnqueueAll(*this, options_.enqueue_middleware, next, [this](std::vector<NewTask> tasks) {
+      const bool single = tasks.size() == 1;
+      absl::StatusOr<std::vector<EnqueueResult>> results = SendManyAndWait(std::move(tasks));
+      if (!results.ok() && single) results = OfOneTask(results.status());
+      return results;
+    });
+  }
+
+  absl::Status Download(const TaskRef& task, const std::string& name, const FileSink& sink,
+                        FileOptions options) override {
+    return files_.DownloadFile(task, name, sink, options);
+  }
+
+  absl::StatusOr<std::string> FileLink(const TaskRef& task, const std::string& name, absl::Duration lifetime,
+                                       FileOptions options) override {
+    return files_.FileLink(task, name, lifetime, options);
+  }
+
+  absl::StatusOr<File> UploadFile(const std::string& queue, const std::string& name, const FileSource& source,
+                                  absl::Duration keep_for) override {
+    return files_.UploadFile(queue, name, source, keep_for);
+  }
+
+  absl::Status AbortUpload(const std::string& queue, const File& file) override {
+    return files_.AbortUpload(queue, file);
   }
 
   std::shared_ptr<void> Subscribe(const std::string& queue, const SubscribeOptions& options,
@@ -267,11 +339,19 @@ class GrpcClient : public Client {
 
   absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size, const std::string& page_token) override {
     RETURN_IF_ERROR(grpc_workflows::CheckFilterSupport(calls_, filter));
-    v1::ListTasksRequest request;
+    if (filter.queue.empty()) return ListPage(&Stub::SearchTasks, filter, page_size, page_token);
+    return ListPage(&Stub::ListTasks, filter, page_size, page_token);
+  }
+
+  template <class Request, class Response>
+  absl::StatusOr<TaskPage> ListPage(grpc::Status (v1::TaskService::Stub::*method)(grpc::ClientContext*, const Request&,
+                                                                                  Response*),
+                                    const TaskFilter& filter, int page_size, const std::string& page_token) {
+    Request request;
     FillTaskFilter(filter, request.mutable_filter());
     request.set_page_size(page_size);
     request.set_page_token(page_token);
-    ASSIGN_OR_RETURN(auto response, calls_.Ask(&Stub::ListTasks, request));
+    ASSIGN_OR_RETURN(auto response, calls_.Ask(method, request));
     TaskPage page;
     for (v1::Task& task : *response.mutable_tasks()) {
       RETURN_IF_ERROR(key_lookup::CheckListed(request.filter(), task));
@@ -308,6 +388,10 @@ class GrpcClient : public Client {
   absl::StatusOr<std::optional<EnqueueResult>> EnqueueOrSpool(NewTask task) override {
     if (spool_ == nullptr) return SpoolDisabled();
     RETURN_IF_ERROR(ApplyMiddleware(task));
+    if (!task.options.files.empty()) {  // its uploads could expire in the spool
+      ASSIGN_OR_RETURN(EnqueueResult enqueued, UploadAndEnqueue(std::move(task)));
+      return std::make_optional(std::move(enqueued));
+    }
     const absl::Duration timeout = task.options.timeout;
     v1::EnqueueManyRequest request;
     RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.add_tasks()));
@@ -331,6 +415,14 @@ class GrpcClient : public Client {
 
   absl::StatusOr<FetchResult> Fetch(NewTask task, absl::Duration timeout) override {
     RETURN_IF_ERROR(ApplyMiddleware(task));
+    file_transfer::Uploads uploads(*this);
+    RETURN_IF_ERROR(uploads.Add(task));
+    absl::StatusOr<FetchResult> fetched = FetchUploaded(std::move(task), timeout);
+    uploads.AbortIfRejected(fetched.status());
+    return fetched;
+  }
+
+  absl::StatusOr<FetchResult> FetchUploaded(NewTask&& task, absl::Duration timeout) {
     if (task.options.timeout <= absl::ZeroDuration()) task.options.timeout = std::min(timeout, options_.timeout);
     if (!task.options.cache) return FetchUncached(std::move(task), timeout);
     RETURN_IF_ERROR(AwaitSpool(task.options.key, DeadlineOf(task.options.timeout)));
@@ -351,6 +443,10 @@ class GrpcClient : public Client {
     RETURN_IF_ERROR(ApplyMiddleware(task));  // its changes select another key
     v1::InvalidateCacheRequest request;
     request.set_queue(task.queue);
+    // The key depends on the checksums and content types that the broker gives the files.
+    file_transfer::Uploads uploads(*this);
+    RETURN_IF_ERROR(uploads.Add(task));
+    const absl::Cleanup abort_uploads = [&uploads] { uploads.AbortFrom(0); };
     RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));
     return cache_.Invalidate(request);
   }
@@ -373,7 +469,11 @@ class GrpcClient : public Client {
   absl::StatusOr<AdvancedCursor> AdvanceCursor(const SourceCursor& cursor, std::vector<NewTask> tasks) override {
     RETURN_IF_ERROR(enqueue_chain::ApplyToAll(options_.enqueue_middleware, tasks));
     for (const NewTask& task : tasks) RETURN_IF_ERROR(AwaitSpool(task.options.key, DeadlineOf(task.options.timeout)));
-    return grpc_cursors::Advance(calls_, cursor, std::move(tasks));
+    file_transfer::Uploads uploads(*this);
+    RETURN_IF_ERROR(uploads.Add(tasks));
+    absl::StatusOr<AdvancedCursor> advanced = grpc_cursors::Advance(calls_, cursor, std::move(tasks));
+    uploads.AbortIfRejected(advanced.status());
+    return advanced;
   }
 
  private:
@@ -397,9 +497,9 @@ class GrpcClient : public Client {
     return spool_ == nullptr || key.empty() ? absl::OkStatus() : spool_->AwaitOwnFiles(deadline);
   }
 
-  absl::StatusOr<v1::CancelTaskResponse> Cancel(TaskId id, const std::string& reason, bool force = false) {
+  absl::StatusOr<v1::CancelTaskResponse> Cancel(const TaskRef& task, const std::string& reason, bool force = false) {
     v1::CancelTaskRequest request;
-    request.set_task_id(id.ToString());
+    request.set_task_id(task.ToString());
     request.set_reason(reason);
     request.set_force(force);
     request.set_request_id(RandomHexId());  // a second cancellation would end a pull lease
@@ -431,6 +531,32 @@ class GrpcClient : public Client {
         blocking);
   }
 
+  absl::StatusOr<std::vector<EnqueueResult>> SendManyAndWait(std::vector<NewTask> tasks) {
+    RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+    const auto promise = std::make_shared<std::promise<absl::StatusOr<std::vector<EnqueueResult>>>>();
+    auto future = promise->get_future();
+    SendMany(std::move(tasks), /*blocking=*/true,
+             [promise](absl::StatusOr<std::vector<EnqueueResult>> results) { promise->set_value(std::move(results)); });
+    return future.get();
+  }
+
+  // These wait for the response, because a callback could not abort the uploads of rejected tasks.
+  absl::StatusOr<std::vector<EnqueueResult>> UploadAndEnqueueMany(std::vector<NewTask> tasks) {
+    file_transfer::Uploads uploads(*this);
+    RETURN_IF_ERROR(uploads.Add(tasks));
+    absl::StatusOr<std::vector<EnqueueResult>> results = SendManyAndWait(std::move(tasks));
+    uploads.AbortIfRejected(results.status());
+    return results;
+  }
+  absl::StatusOr<EnqueueResult> UploadAndEnqueue(NewTask task) {
+    std::vector<NewTask> tasks;
+    tasks.push_back(std::move(task));
+    const absl::StatusOr<std::vector<EnqueueResult>> results = UploadAndEnqueueMany(std::move(tasks));
+    if (!results.ok()) return OfOneTask(results.status());
+    if (results->size() != 1) return absl::InternalError("the broker returned no result");
+    return results->front();
+  }
+
   // Client::Fetch would apply the middleware again.
   absl::StatusOr<FetchResult> FetchUncached(NewTask task, absl::Duration timeout) {
     RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
@@ -448,6 +574,7 @@ class GrpcClient : public Client {
   const std::shared_ptr<Route> route_;
   ParentOwned<spool::Spool> spool_;  // null without spool_dir
   GrpcCalls calls_{options_, route_};
+  file_transfer::Calls files_{calls_};
   const std::unique_ptr<BulkClient> bulk_ = MakeGrpcBulk(calls_);
   const std::unique_ptr<QueueClient> queues_ = MakeGrpcQueues(calls_);
   const std::unique_ptr<ScheduleClient> schedules_ = MakeGrpcSchedules(calls_);

@@ -15,6 +15,8 @@ absl::Status FillTask(NewTask task, v1::TaskSpec* out) {
     return InvalidField("task.delay", "must not be set, because the schedule determines when the task runs");
   if (task.options.timeout != absl::ZeroDuration())
     return InvalidField("task.timeout", "limits only a client's call; set run_timeout to limit an attempt");
+  if (!task.options.files.empty())
+    return InvalidField("task.files", "are not allowed in a schedule; let its handler load or attach them");
   RETURN_IF_ERROR(RejectCallOptions(task));
   return FillTaskSpec(std::move(task), out);
 }

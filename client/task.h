@@ -14,6 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "client/cache/types.h"
+#include "client/files/file.h"
 #include "common/task_id.h"
 
 namespace penstock {
@@ -83,6 +84,9 @@ struct EnqueueOptions {
   // Goes to the new task, or to the holder of unique_key. If that completes or dies without reading it, this task is
   // enqueued.
   std::optional<TaskSignal> signal = {};
+  // Input files by name. A client uploads them before it enqueues the task. A child or a follow-up task takes only
+  // Files, such as those that TaskContext::Attach returns.
+  std::map<std::string, FileSource> files = {};
 };
 
 struct Workflow;  // client/workflow.h
@@ -220,6 +224,8 @@ struct TaskInfo {
   std::optional<TaskId> superseded_by = {};
   std::string release = {};  // to which an unfinished or dead durable handler is pinned
   std::optional<WorkflowStop> stop = {};
+  std::vector<File> files = {};        // the outputs of a completed task; see Client::Download
+  std::vector<File> input_files = {};  // kept as long as the payload
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

@@ -15,7 +15,7 @@ namespace penstock {
 
 // Tasks that everything that is set fits.
 struct TaskFilter {
-  std::string queue = {};              // required
+  std::string queue = {};              // required for a bulk job
   std::vector<TaskState> states = {};  // empty: all
   std::string type = {};
   std::string tag = {};

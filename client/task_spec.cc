@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "client/files/spec.h"
 #include "client/named_costs.h"
 #include "client/proto_time.h"
 #include "client/workflow_spec.h"
@@ -363,7 +364,10 @@ absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec) {
   } else {
     return InvalidField("type", "must be empty or the name of the workflow");
   }
-  if (task.payload.size() > kPayloadMax) return InvalidField("payload", "must be at most 16 MiB");
+  if (task.payload.size() > kPayloadMax) {
+    return InvalidField("payload", "must be at most 16 MiB; pass large data in EnqueueOptions::files");
+  }
+  if (!options.files.empty()) RETURN_IF_ERROR(file_transfer::FillFiles(options.files, spec));
   spec->set_queue(std::move(task.queue));
   spec->set_type(std::move(task.type));
   spec->set_payload(std::move(task.payload));
@@ -415,6 +419,7 @@ NewTask ToNewTask(v1::TaskSpec spec) {
   if (spec.has_signal()) {
     task.options.signal = TaskSignal{spec.signal().name(), {spec.signal().data(), spec.signal().content_type()}};
   }
+  for (const v1::TaskFile& file : spec.files()) task.options.files.emplace(file.name(), file_transfer::ToFile(file));
   if (spec.has_workflow()) task.workflow = std::make_shared<Workflow>(ToWorkflow(std::move(*spec.mutable_workflow())));
   return task;
 }
@@ -633,6 +638,8 @@ TaskInfo ToTaskInfo(v1::Task task) {
   info.dead_letter_source = task.dead_letter_source();
   info.superseded_by = TaskId::Parse(task.superseded_by());
   info.release = task.release();
+  for (const v1::TaskFile& file : task.files()) info.files.push_back(file_transfer::ToFile(file));
+  for (const v1::TaskFile& file : spec.files()) info.input_files.push_back(file_transfer::ToFile(file));
   if (task.has_stop()) {
     const v1::WorkflowStop& stop = task.stop();
     info.stop = WorkflowStop{static_cast<WorkflowStop::Reason>(stop.reason()), stop.step(), stop.message(),

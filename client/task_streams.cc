@@ -251,10 +251,10 @@ std::shared_ptr<void> StartStream(const std::shared_ptr<RepeatedStream>& stream)
 
 }  // namespace
 
-std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Route> route, TaskId id,
+std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Route> route, const TaskRef& task,
                                 WatchCallback changed) {
   const auto stream = std::make_shared<WatchStream>(options, std::move(route));
-  stream->request.set_task_id(id.ToString());
+  stream->request.set_task_id(task.ToString());
   stream->changed = std::move(changed);
   return StartStream(stream);
 }

@@ -11,7 +11,7 @@
 namespace penstock {
 
 // Client::Watch and Client::Subscribe: what they return is the handle.
-std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Route> route, TaskId id,
+std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Route> route, const TaskRef& task,
                                 WatchCallback changed);
 std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_ptr<Route> route,
                                      const std::string& queue, const SubscribeOptions& subscribe,

@@ -54,7 +54,7 @@ void WaitCalls::Stop() {
   while (!waits_.empty()) ended_.Wait(mu_);
 }
 
-absl::StatusOr<TaskInfo> WaitCalls::Await(TaskId task, absl::Duration deadline, bool until_failure,
+absl::StatusOr<TaskInfo> WaitCalls::Await(const TaskRef& task, absl::Duration deadline, bool until_failure,
                                           const std::string& type) {
   if (ForkGuard::InChild()) return ForkGuard::Error();
   absl::StatusOr<TaskInfo> result;
@@ -70,8 +70,8 @@ absl::StatusOr<TaskInfo> WaitCalls::Await(TaskId task, absl::Duration deadline, 
   return result;
 }
 
-void WaitCalls::Start(TaskId task, absl::Duration deadline, Done done, bool until_failure, const std::string& type,
-                      grpc::CompletionQueue* queue) {
+void WaitCalls::Start(const TaskRef& task, absl::Duration deadline, Done done, bool until_failure,
+                      const std::string& type, grpc::CompletionQueue* queue) {
   if (!ForkGuard::InChild()) {
     MutexLock lock(mu_);
     if (!stopping_) {

@@ -14,6 +14,7 @@
 #include "client/client_options.h"
 #include "client/long_call_routes.h"
 #include "client/task.h"
+#include "client/task_ref.h"
 #include "common/grpc/route.h"
 #include "common/mutex.h"
 #include "grpcpp/client_context.h"
@@ -36,12 +37,12 @@ class WaitCalls {
 
   // `done` is called once: with the task when it is finished or the deadline (by ElapsedNow) has passed, or with an
   // error.
-  void Add(TaskId task, absl::Duration deadline, Done done) {
+  void Add(const TaskRef& task, absl::Duration deadline, Done done) {
     Start(task, deadline, std::move(done), false, "", nullptr);
   }
   // Blocks instead. This does not start gRPC's callback threads, which add thread switches to all later calls of the
   // process. With `until_failure`, a failed attempt also ends the wait. With `type`, a task of another type fails it.
-  absl::StatusOr<TaskInfo> Await(TaskId task, absl::Duration deadline, bool until_failure = false,
+  absl::StatusOr<TaskInfo> Await(const TaskRef& task, absl::Duration deadline, bool until_failure = false,
                                  const std::string& type = "");
   // For the client's other long calls.
   LongCallRoutes& routes() { return routes_; }
@@ -69,7 +70,7 @@ class WaitCalls {
   };
   using Waits = std::list<Wait>;
 
-  void Start(TaskId task, absl::Duration deadline, Done done, bool until_failure, const std::string& type,
+  void Start(const TaskRef& task, absl::Duration deadline, Done done, bool until_failure, const std::string& type,
              grpc::CompletionQueue* queue);
   void Call(Waits::iterator wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Prepares the request and the context of the next call.

@@ -30,6 +30,8 @@ struct StepOptions {
   StepCondition when = StepCondition::kSuccess;
   bool allow_failure = false;  // a failure counts as a null result
   uint32_t max_failures = 0;   // with for_each: how many tasks may fail
+  // The step's tasks get the outputs of these steps as input files, or the workflow's inputs for "$input".
+  std::vector<std::string> files_from = {};
 };
 
 struct SignalOptions {

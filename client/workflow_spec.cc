@@ -41,6 +41,10 @@ absl::Status FillStepOptions(const StepOptions& options, v1::WorkflowStep* out) 
     RETURN_IF_ERROR(RequireUtf8("depends_on", name));
     out->add_depends_on(name);
   }
+  for (const std::string& source : options.files_from) {
+    RETURN_IF_ERROR(RequireUtf8("files_from", source));
+    out->add_files_from(source);
+  }
   for (const auto& [field, source] : options.inputs) {
     RETURN_IF_ERROR(RequireUtf8("inputs", field));
     RETURN_IF_ERROR(RequireUtf8("inputs", source));
@@ -172,6 +176,7 @@ Workflow ToWorkflow(v1::Workflow workflow) {
                         .allow_failure = step.allow_failure(),
                         .max_failures = step.max_failures()};
     options.depends_on.assign(step.depends_on().begin(), step.depends_on().end());
+    options.files_from.assign(step.files_from().begin(), step.files_from().end());
     options.inputs.insert(step.inputs().begin(), step.inputs().end());
     if (step.when() != v1::WorkflowStep::WHEN_UNSPECIFIED) options.when = static_cast<StepCondition>(step.when());
     if (step.has_signal()) {

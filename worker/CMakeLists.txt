@@ -6,7 +6,7 @@ penstock_library(penstock_worker_core
           steps/journal.cc steps/map.cc steps/parallel.cc steps/patched.cc steps/replay_log.cc steps/run.cc steps/scheduler.cc
           steps/status.cc steps/step_call.cc steps/waits.cc
           output/call_pool.cc output/context.cc output/costs.cc output/sender.cc output/writer.cc steps/emit.cc
-          COLD exception_types.cc failure_log.cc middleware_thread.cc steps/body_error.cc steps/error_codec.cc
+          COLD exception_types.cc failure_log.cc files/context.cc middleware_thread.cc steps/body_error.cc steps/error_codec.cc
   DEPENDS penstock_task_spec absl::flat_hash_map absl::node_hash_map
   PRIVATE_DEPENDS ZLIB::ZLIB)
 penstock_library(penstock_worker

@@ -78,6 +78,7 @@ class BrokerSession : public Executor::Observer, private PolledStream::Handler {
   bool holds_polls() const override { return true; }
   void OnStuckBody(TaskId task, uint64_t token, const std::string& step, bool stuck) override;
   std::span<const EnqueueMiddleware> enqueue_middleware() const override { return options_.enqueue_middleware; }
+  worker_files::Transport* file_transport() override { return step_transport_.get(); }
   worker_output::Sender* output_sender() override { return output_sender_.get(); }
   worker_output::CostReporter* cost_reporter() override { return cost_reporter_.get(); }
   absl::Status OnOutputCheckpoint(const std::string& checkpoint, const FollowUpPrefix& follow_ups) override;

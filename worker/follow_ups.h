@@ -64,13 +64,13 @@ struct FollowUps {
     }
     if (tasks.size() >= kFollowUpsMax) {
       return FollowUpLimitError(fmt::format(
-          "a handler can enqueue at most {} tasks; let one of them enqueue the rest, or use a client", kFollowUpsMax));
+          "a handler can enqueue at most {} tasks; use context.Map, or a client's EnqueueAll", kFollowUpsMax));
     }
     const size_t size = task.ByteSizeLong();
     if (bytes + size > kFollowUpBytesMax) {
       return FollowUpLimitError(fmt::format(
-          "a handler can enqueue at most {} bytes of tasks, would enqueue {}; store large data elsewhere and "
-          "enqueue a reference, or use a client",
+          "a handler can enqueue at most {} bytes of tasks, would enqueue {}; pass large data in files, or use "
+          "context.Map or a client's EnqueueAll",
           kFollowUpBytesMax, bytes + size));
     }
     bytes += size;

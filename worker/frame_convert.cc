@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/files/spec.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/utf8.h"
@@ -125,6 +126,7 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   for (v1::TaskSpec& follow_up : *in->mutable_follow_ups()) task.follow_ups->Inherit(std::move(follow_up));
   task.has_steps = in->has_steps();
   if (task.has_steps) task.first_step = in->first_step();
+  for (const v1::TaskFile& file : spec.files()) task.files.push_back(file_transfer::ToFile(file));
   if (spec.has_parent()) task.parent = ToTaskParent(spec.parent());
   return task;
 }

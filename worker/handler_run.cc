@@ -149,9 +149,8 @@ std::vector<Outcome> RunBatch(const RawBatchHandler& handler, std::span<const Ra
 
 HandlerError ResultTooLarge(size_t bytes, size_t bytes_max) {
   return {"result too large",
-          fmt::format(
-              "the result has {} bytes, but the broker accepts at most {}; store it elsewhere and return a reference",
-              bytes, bytes_max)};
+          fmt::format("the result has {} bytes, but the broker accepts at most {}; use context.Attach for large files",
+                      bytes, bytes_max)};
 }
 
 RawHandler WrapHandler(RawHandler handler, const std::vector<Middleware>& middleware) {

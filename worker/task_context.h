@@ -21,6 +21,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "client/enqueue_middleware.h"
+#include "client/files/file.h"
 #include "client/task.h"
 #include "client/workflow.h"
 #include "common/task_id.h"
@@ -41,6 +42,9 @@ struct FollowUpPrefix;
 struct FollowUps;
 namespace v1 {
 class TaskSpec;
+}
+namespace worker_files {
+class Transport;
 }
 namespace worker_output {
 class CostReporter;
@@ -85,6 +89,7 @@ struct TaskDelivery {
   absl::Duration clock_offset = absl::ZeroDuration();
   std::shared_ptr<FollowUps> follow_ups = {};  // for the runtime: those of the checkpoint; null: none
   std::string first_step = {};                 // for the runtime: the first stored step that a replay must call
+  std::vector<File> files = {};
 };
 
 enum class CancelReason {
@@ -131,6 +136,8 @@ class TaskContext {
     }
     // Lets tests record the reported costs.
     virtual void OnCost(const std::string& /*unit*/, uint64_t /*amount*/) {}
+    // Null: files are not supported.
+    virtual worker_files::Transport* file_transport() { return nullptr; }
   };
   struct Shared;  // with the runtime
 
@@ -195,6 +202,22 @@ class TaskContext {
   }
   // Emits a value that is already serialized.
   [[nodiscard]] absl::Status EmitJson(std::string json);
+
+  // The task's input files; see docs/guides/files.md. Transfers continue through outages of the broker. Once the run is
+  // cancelled, only small files still get through, and others return the error of Check.
+  const std::vector<File>& files() const { return task_.files; }
+  // Passes a file to `sink`: an input, a file that this task has attached, or an output of one of its children.
+  // NotFound: it is none of these. DataLoss: what `sink` has received does not match the checksum.
+  [[nodiscard]] absl::Status Download(const File& file, const FileSink& sink);
+  // Download to a path, which is replaced only by a complete and verified file.
+  [[nodiscard]] absl::Status DownloadTo(const File& file, const std::string& path);
+  // The same for the input with this name.
+  [[nodiscard]] absl::Status Download(const std::string& name, const FileSink& sink);
+  [[nodiscard]] absl::Status DownloadTo(const std::string& name, const std::string& path);
+  // Uploads an output file, which is published if this attempt completes the task. A file that a step's body attaches
+  // is kept with that step. It replaces an output with the same name. InvalidArgument: the name is invalid, or the file
+  // is too large. ResourceExhausted: the broker's disk is full.
+  [[nodiscard]] absl::StatusOr<File> Attach(const std::string& name, const FileSource& source);
 
   // Adds to the amount of a unit that this run has used. In throttles, the total replaces the task's estimate
   // (EnqueueOptions::named_costs). Does not block. InvalidArgument: the unit or the amount is invalid.

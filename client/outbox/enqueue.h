@@ -1,9 +1,11 @@
 #ifndef PENSTOCK_CLIENT_OUTBOX_ENQUEUE_H_
 #define PENSTOCK_CLIENT_OUTBOX_ENQUEUE_H_
 
-// Transactional enqueue with any database driver (docs/guides/outbox.md). Needs no Client and no broker. Any thread.
+// Transactional enqueue with any database driver (docs/guides/outbox.md). Needs no broker, except to upload files.
+// Any thread.
 
 #include <functional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -11,6 +13,10 @@
 #include "absl/status/statusor.h"
 #include "client/enqueue_middleware.h"
 #include "client/task.h"
+
+namespace penstock {
+class Client;
+}
 
 namespace penstock::outbox {
 
@@ -27,17 +33,31 @@ struct Insert {
   std::string options = {};
 };
 
+// A statement for several rows. Bind the five parameters of each row, in order.
+struct InsertMany {
+  std::string statement = {};
+  std::span<const Insert> rows = {};
+};
+
 struct Transaction {
   Dialect dialect = Dialect::kPostgres;
   std::function<absl::Status(const Insert&)> execute = {};  // runs the statement in the open transaction
   std::string table = "penstock_outbox";                    // NAME or SCHEMA.NAME
   std::vector<EnqueueMiddleware> enqueue_middleware = {};   // as in ClientOptions
+  // Runs the statements of EnqueueAllIn. Default: `execute` inserts each row.
+  std::function<absl::Status(const InsertMany&)> execute_many = {};
+  // Uploads the tasks' files before the insert. The broker keeps them for 7 days, or as long as their task.
+  Client* client = nullptr;
 };
 
 // Inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once. Returns
-// the row's uid, which becomes a tag of the task. Fails with InvalidArgument before the insert, or with the error of
-// `execute`.
+// the row's uid, with which a Client can wait for the task, watch it or cancel it. Fails before the insert with
+// InvalidArgument or the error of an upload, or with the error of `execute`.
 absl::StatusOr<std::string> EnqueueIn(const Transaction& tx, NewTask task);
+
+// EnqueueIn for any number of tasks. Validates all of them before the first insert, and returns their uids in order. If
+// an insert fails, roll the transaction back.
+absl::StatusOr<std::vector<std::string>> EnqueueAllIn(const Transaction& tx, std::vector<NewTask> tasks);
 
 }  // namespace penstock::outbox
 

@@ -37,7 +37,7 @@ struct FallbackCodec {
 
 }  // namespace internal
 
-// Supports Protobuf messages and vectors of them, std::string and nlohmann::json. client/json.h adds all types
+// Supports Protobuf messages and vectors of them, std::string, File and nlohmann::json. client/json.h adds all types
 // that convert to and from JSON. For another format, specialize it with these members:
 //
 //   static absl::StatusOr<StepValue> Encode(const T& value);
@@ -57,6 +57,13 @@ template <>
 struct ValueCodec<NoPayload> {
   static absl::StatusOr<StepValue> Encode(NoPayload);
   static absl::StatusOr<NoPayload> Decode(std::string_view data, std::string_view content_type);
+};
+
+// The same JSON object in all languages.
+template <>
+struct ValueCodec<File> {
+  static absl::StatusOr<StepValue> Encode(const File& file);
+  static absl::StatusOr<File> Decode(std::string_view data, std::string_view content_type);
 };
 
 template <internal::AnyMessage Message>

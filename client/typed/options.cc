@@ -13,11 +13,11 @@ auto TieOptions(Options& options) {
   auto& [unique_key, unique_window, unique_while_waiting, unique_conflict, key, group, cost, max_attempts, priority,
          delay, run_time, expire_time, start_within, life_timeout, run_timeout, initial_backoff, backoff_multiplier,
          max_backoff, backoff_jitter, backoff, result_retention, keep_input, headers, tags, worker_labels, content_type,
-         cache, timeout, named_costs, signal] = options;
+         cache, timeout, named_costs, signal, files] = options;
   return std::tie(unique_key, unique_window, unique_while_waiting, unique_conflict, key, group, cost, max_attempts,
                   priority, delay, run_time, expire_time, start_within, life_timeout, run_timeout, initial_backoff,
                   backoff_multiplier, max_backoff, backoff_jitter, backoff, result_retention, keep_input, headers, tags,
-                  worker_labels, content_type, cache, timeout, named_costs, signal);
+                  worker_labels, content_type, cache, timeout, named_costs, signal, files);
 }
 
 template <class T, class Option>
@@ -71,6 +71,10 @@ void CheckDefinition(const std::string& type, const EnqueueOptions& options, boo
   if (options.timeout != absl::ZeroDuration()) {
     throw std::invalid_argument("the definition of " + type +
                                 " sets timeout, which limits only a call; set run_timeout to limit its attempts");
+  }
+  if (!options.files.empty()) {
+    throw std::invalid_argument("the definition of " + type +
+                                " sets files, which belong to one task; set them per call");
   }
   if (has_request && options.cache && !options.cache->key.empty()) {
     throw std::invalid_argument("the definition of " + type +

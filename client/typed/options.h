@@ -6,7 +6,7 @@
 namespace penstock {
 
 // Options that replace the defaults of a TaskDefinition in one call; see EnqueueOptions. Zero and an empty string also
-// replace a default. Headers, worker labels and named costs are merged, and tags apply if there are any.
+// replace a default. Headers, worker labels, named costs and files are merged, and tags apply if there are any.
 struct EnqueueOverrides {
   std::optional<std::string> unique_key = {};
   std::optional<absl::Duration> unique_window = {};
@@ -38,6 +38,7 @@ struct EnqueueOverrides {
   std::optional<absl::Duration> timeout = {};
   std::map<std::string, uint64_t> named_costs = {};
   std::optional<TaskSignal> signal = {};
+  std::map<std::string, FileSource> files = {};
 };
 
 namespace internal {

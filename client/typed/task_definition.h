@@ -38,7 +38,7 @@ class TaskDefinition {
   // Request. An integer is wrapped, so that a truncating conversion does not compile.
   using Argument = std::conditional_t<std::is_integral_v<Request>, internal::ExactInteger<Request>, Request>;
 
-  // Throws std::invalid_argument if the options have a `timeout`, or a cache key although there is a request.
+  // Throws std::invalid_argument if the options have a `timeout`, `files`, or a cache key although there is a request.
   TaskDefinition(std::string queue, std::string type, EnqueueOptions options = {})
       : queue_(std::move(queue)), type_(std::move(type)), options_(std::move(options)) {
     internal::CheckDefinition(type_, options_, !std::is_same_v<Request, NoPayload>);
@@ -90,6 +90,10 @@ class TaskDefinition {
   // Errors are those of Client::Wait. FailedPrecondition: the task has another type.
   Result Wait(Client& client, TaskId id, absl::Duration timeout) const {
     return ResultOf(client.WaitTaskOfType(id, type_, timeout));
+  }
+  // Waits for the task of an outbox row.
+  Result Wait(Client& client, const std::string& uid, absl::Duration timeout) const {
+    return ResultOf(client.WaitTaskOfType(uid, type_, timeout));
   }
   // Waits for the task of the definition's queue and type that has this unique key. If several groups use the key,
   // name one.

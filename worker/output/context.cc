@@ -86,8 +86,8 @@ absl::StatusOr<FollowUpPrefix> FollowUpsToStore(TaskContext::Shared& run, size_t
         "enqueue them after the last checkpoint, or use steps instead of checkpoints");
   }
   if (prefix.bytes > kStoredFollowUpBytesMax) {
-    return InvalidField("checkpoint", fmt::format("can store at most {} bytes of follow-up tasks, got {}; store large "
-                                                  "data elsewhere and enqueue a reference",
+    return InvalidField("checkpoint", fmt::format("can store at most {} bytes of follow-up tasks, got {}; pass large "
+                                                  "data in files",
                                                   kStoredFollowUpBytesMax, prefix.bytes));
   }
   return prefix;

@@ -5,11 +5,13 @@
 #include <type_traits>
 
 #include "client/call_status.h"
+#include "client/files/spec.h"
 #include "common/grpc/grpc_time.h"
 #include "common/mutex.h"
 #include "common/random.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "penstock/v1/file_service.grpc.pb.h"
 #include "penstock/v1/output_service.grpc.pb.h"
 #include "penstock/v1/throttle_service.grpc.pb.h"
 #include "penstock/v1/workflow_service.grpc.pb.h"
@@ -55,10 +57,11 @@ absl::StatusOr<Response> CallWithRetries(const std::shared_ptr<Route>& route,
     if (const std::optional<size_t> limit = MessageMaxIn(status)) {
       if (!kIsStep) return status;
       return absl::InvalidArgumentError(
-          fmt::format("the step needs {} bytes, but the broker's limits.message is {}; store large data elsewhere and "
-                      "pass a reference",
+          fmt::format("the step needs {} bytes, but the broker's limits.message is {}; attach large data with "
+                      "context.Attach and pass the File",
                       request.ByteSizeLong(), *limit));
     }
+    if (std::is_same_v<Service, v1::FileService::Stub> && file_transfer::IsOutOfStorage(status)) return status;
     const bool unreachable = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status);
     const std::optional<absl::Duration> retry_after = RetryAfterOf(status);
     const bool busy = retry_after || (!kIsStep && absl::IsResourceExhausted(status));
@@ -101,6 +104,25 @@ absl::StatusOr<v1::EmitResponse> GrpcTransport::Emit(const v1::EmitRequest& requ
 absl::StatusOr<v1::ReportCostResponse> GrpcTransport::ReportCost(const v1::ReportCostRequest& request,
                                                                  std::stop_token stop) {
   return CallWithRetries(route_.lock(), &v1::ThrottleService::Stub::ReportCost, request, stop);
+}
+
+absl::StatusOr<v1::UploadFileResponse> GrpcTransport::UploadFile(const v1::UploadFileRequest& request,
+                                                                 std::stop_token stop) {
+  return CallWithRetries(route_.lock(), &v1::FileService::Stub::UploadFile, request, stop);
+}
+
+absl::StatusOr<v1::ReadFileResponse> GrpcTransport::ReadFile(const v1::ReadFileRequest& request, std::stop_token stop) {
+  return CallWithRetries(route_.lock(), &v1::FileService::Stub::ReadFile, request, stop);
+}
+
+absl::Status GrpcTransport::AttachFile(const v1::AttachFileRequest& request, std::stop_token stop) {
+  return CallWithRetries(route_.lock(), &v1::FileService::Stub::AttachFile, request, stop).status();
+}
+
+absl::Status GrpcTransport::AbortUpload(const v1::AbortUploadRequest& request) {
+  std::stop_source stopped;  // makes the first call the last
+  stopped.request_stop();
+  return CallWithRetries(route_.lock(), &v1::FileService::Stub::AbortUpload, request, stopped.get_token()).status();
 }
 
 }  // namespace penstock::steps

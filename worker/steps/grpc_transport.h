@@ -6,15 +6,16 @@
 #include <utility>
 
 #include "common/grpc/route.h"
+#include "worker/files/transport.h"
 #include "worker/output/transport.h"
 #include "worker/report_text.h"
 #include "worker/steps/transport.h"
 
 namespace penstock::steps {
 
-// Sends steps, output and costs over the worker's own connection. Calls fail once the worker has stopped and released
-// its route.
-class GrpcTransport final : public Transport, public worker_output::Transport {
+// Sends steps, output, costs and files over the worker's own connection. Calls fail once the worker has stopped and
+// released its route.
+class GrpcTransport final : public Transport, public worker_output::Transport, public worker_files::Transport {
  public:
   explicit GrpcTransport(std::weak_ptr<Route> route) : route_(std::move(route)) {}
 
@@ -26,6 +27,11 @@ class GrpcTransport final : public Transport, public worker_output::Transport {
   absl::StatusOr<v1::EmitResponse> Emit(const v1::EmitRequest& request, std::stop_token stop) override;
   absl::StatusOr<v1::ReportCostResponse> ReportCost(const v1::ReportCostRequest& request,
                                                     std::stop_token stop) override;
+  absl::StatusOr<v1::UploadFileResponse> UploadFile(const v1::UploadFileRequest& request,
+                                                    std::stop_token stop) override;
+  absl::StatusOr<v1::ReadFileResponse> ReadFile(const v1::ReadFileRequest& request, std::stop_token stop) override;
+  absl::Status AttachFile(const v1::AttachFileRequest& request, std::stop_token stop) override;
+  absl::Status AbortUpload(const v1::AbortUploadRequest& request) override;
 
   size_t message_bytes_max() const override { return message_bytes_max_; }
   void set_message_bytes_max(size_t bytes) { message_bytes_max_ = bytes; }

@@ -56,6 +56,7 @@ class RunObserver : public Executor::Observer {
   steps::Transport* callback_transport() override { return session_->callback_transport(); }
   size_t result_bytes_max() const override { return session_->result_bytes_max(); }
   std::span<const EnqueueMiddleware> enqueue_middleware() const override { return session_->enqueue_middleware(); }
+  worker_files::Transport* file_transport() override { return session_->file_transport(); }
   worker_output::Sender* output_sender() override { return session_->output_sender(); }
   worker_output::CostReporter* cost_reporter() override { return session_->cost_reporter(); }
   absl::Status OnOutputCheckpoint(const std::string& checkpoint, const FollowUpPrefix& follow_ups) override {

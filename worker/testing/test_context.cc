@@ -289,6 +289,15 @@ std::vector<std::string> TestContext::output() const {
   return values;
 }
 
+absl::StatusOr<std::string> TestContext::file(const std::string& name) const {
+  std::string content;
+  RETURN_IF_ERROR(attempt_->queue().client().Download(attempt_->id(), name, [&content](std::string_view data) {
+    content += data;
+    return absl::OkStatus();
+  }));
+  return content;
+}
+
 Outcome TestContext::outcome() const {
   std::optional<Outcome> reported = attempt_->reports().outcome;
   if (!reported) throw std::runtime_error("TestContext: there is no outcome until Run has returned");
