@@ -10,6 +10,9 @@
 #include "client/blocking_call.h"
 #include "client/cache/calls.h"
 #include "client/callback_scope.h"
+#include "client/files/local.h"
+#include "client/many/enqueue_all.h"
+#include "client/many/wait_all.h"
 #include "client/spool/format.h"
 #include "common/clock.h"
 #include "common/leader_search.h"
@@ -47,6 +50,14 @@ absl::Status CursorsUnsupported() {
 }
 
 absl::Status LookupUnsupported() { return absl::UnimplementedError("this client cannot find tasks by unique key"); }
+
+absl::Status FilesUnsupported() { return absl::UnimplementedError("this client does not support files"); }
+
+// For a client without uids, which still accepts an ID as text.
+absl::StatusOr<TaskId> RequireId(const TaskRef& task) {
+  if (const std::optional<TaskId> id = task.id()) return *id;
+  return absl::UnimplementedError("this client cannot find a task by its outbox uid; use a TestBroker in tests");
+}
 
 absl::Status CacheUnsupported() {
   return absl::UnimplementedError("this client has no result cache; use a TestBroker in tests");
@@ -222,6 +233,102 @@ absl::StatusOr<TaskId> Client::Enqueue(const std::string& queue, const std::stri
   internal::SetPayload(internal::EncodeMessage(payload), &task);
   ASSIGN_OR_RETURN(const EnqueueResult result, Enqueue(std::move(task)));
   return result.id;
+}
+
+absl::Status Client::Download(const TaskRef&, const std::string&, const FileSink&, FileOptions) {
+  return FilesUnsupported();
+}
+
+absl::Status Client::DownloadTo(const TaskRef& task, const std::string& name, const std::string& path,
+                                FileOptions options) {
+  return file_transfer::WriteToPath(path, [&](const FileSink& sink) { return Download(task, name, sink, options); });
+}
+
+absl::StatusOr<std::string> Client::FileLink(const TaskRef&, const std::string&, absl::Duration, FileOptions) {
+  return absl::UnimplementedError("this client does not support signed URLs");
+}
+
+absl::StatusOr<File> Client::UploadFile(const std::string&, const std::string&, const FileSource&, absl::Duration) {
+  return FilesUnsupported();
+}
+
+absl::Status Client::AbortUpload(const std::string&, const File&) { return FilesUnsupported(); }
+
+EnqueueAllResult Client::EnqueueGenerated(const TaskGenerator& next) {
+  return many_tasks::EnqueueAll(*this, {}, next,
+                                [this](std::vector<NewTask> tasks) { return EnqueueMany(std::move(tasks)); });
+}
+
+absl::StatusOr<std::vector<absl::StatusOr<TaskInfo>>> Client::WaitTasks(const std::vector<TaskRef>& tasks,
+                                                                        absl::Duration timeout) {
+  RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  std::vector<absl::StatusOr<TaskInfo>> outcomes;
+  for (const TaskRef& task : tasks) {
+    absl::StatusOr<TaskInfo> outcome = WaitTask(task.ToString(), deadline - ElapsedNow());
+    if (outcome.ok() && !outcome->finished()) return many_tasks::WaitTimedOut(task);
+    outcomes.push_back(std::move(outcome));
+  }
+  return outcomes;
+}
+
+absl::StatusOr<TaskInfo> Client::WaitTask(const std::string& uid, absl::Duration timeout) {
+  return WaitTaskByUid(uid, "", timeout);
+}
+
+absl::StatusOr<TaskInfo> Client::WaitTaskOfType(const std::string& uid, const std::string& type,
+                                                absl::Duration timeout) {
+  return WaitTaskByUid(uid, type, timeout);
+}
+
+void Client::WaitAsync(const std::string& uid, absl::Duration timeout, WaitCallback done) {
+  WaitAsyncByUid(uid, timeout, std::move(done));
+}
+
+std::future<absl::StatusOr<TaskInfo>> Client::WaitFuture(const std::string& uid, absl::Duration timeout) {
+  return FutureOf<TaskInfo>([&](WaitCallback done) { WaitAsyncByUid(uid, timeout, std::move(done)); });
+}
+
+std::shared_ptr<void> Client::Watch(const std::string& uid, WatchCallback changed) {
+  return WatchByUid(uid, std::move(changed));
+}
+
+absl::StatusOr<bool> Client::CancelTask(const std::string& uid, const std::string& reason) {
+  return CancelTaskByUid(uid, reason);
+}
+
+absl::StatusOr<TaskInfo> Client::GetTask(const std::string& uid, bool include_payload) {
+  return GetTaskByUid(uid, include_payload);
+}
+
+absl::StatusOr<TaskInfo> Client::WaitTaskByUid(const std::string& uid, const std::string& type,
+                                               absl::Duration timeout) {
+  ASSIGN_OR_RETURN(const TaskId id, RequireId(uid));
+  return WaitTaskOfType(id, type, timeout);
+}
+
+void Client::WaitAsyncByUid(const std::string& uid, absl::Duration timeout, WaitCallback done) {
+  const absl::StatusOr<TaskId> id = RequireId(uid);
+  if (id.ok()) return WaitAsync(*id, timeout, std::move(done));
+  const CallbackScope scope;
+  done(id.status());
+}
+
+std::shared_ptr<void> Client::WatchByUid(const std::string& uid, WatchCallback changed) {
+  const absl::StatusOr<TaskId> id = RequireId(uid);
+  if (id.ok()) return Watch(*id, std::move(changed));
+  changed(id.status());
+  return nullptr;
+}
+
+absl::StatusOr<bool> Client::CancelTaskByUid(const std::string& uid, const std::string& reason) {
+  ASSIGN_OR_RETURN(const TaskId id, RequireId(uid));
+  return CancelTask(id, reason);
+}
+
+absl::StatusOr<TaskInfo> Client::GetTaskByUid(const std::string& uid, bool include_payload) {
+  ASSIGN_OR_RETURN(const TaskId id, RequireId(uid));
+  return GetTask(id, include_payload);
 }
 
 absl::StatusOr<std::string> Client::ResultOf(absl::StatusOr<TaskInfo> task) {

@@ -20,6 +20,8 @@
 #include "client/cursors.h"
 #include "client/deletion.h"
 #include "client/explanation.h"
+#include "client/files/file.h"
+#include "client/many/types.h"
 #include "client/output/events.h"
 #include "client/queues.h"
 #include "client/schedules.h"
@@ -28,6 +30,7 @@
 #include "client/task.h"
 #include "client/task_change.h"
 #include "client/task_filter.h"
+#include "client/task_ref.h"
 #include "client/throttles.h"
 #include "client/typed/codec.h"
 #include "client/workflow.h"
@@ -109,10 +112,11 @@ class Client {
   // The same, telling duplicates.
   absl::StatusOr<EnqueueResult> Enqueue(NewTask task);
   // Returns as soon as the task is on its way. Blocks while ClientOptions::in_flight_bytes are on their way already, at
-  // most until the call's deadline; inside a callback never.
+  // most until the call's deadline; inside a callback never. With files to upload, it blocks as Enqueue does.
   virtual void EnqueueAsync(NewTask task, EnqueueCallback done) = 0;
   std::future<absl::StatusOr<EnqueueResult>> EnqueueFuture(NewTask task);
-  // All or none, at most 10,000 tasks; an empty list is a no-op. The first task's timeout counts.
+  // All or none, at most 10,000 tasks; see EnqueueAll for more. An empty list is a no-op. The first task's timeout
+  // counts.
   absl::StatusOr<std::vector<EnqueueResult>> EnqueueMany(std::vector<NewTask> tasks);
   // As EnqueueAsync.
   virtual void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) = 0;
@@ -198,7 +202,7 @@ class Client {
 
   // A page of the tasks that fit, of all states in turn; a page may be short, even empty, and not the last. Tasks that
   // change their state between two pages may be missed or come twice. NotFound: no such queue. InvalidArgument: also
-  // when `page_token` is that of another filter.
+  // when `page_token` is that of another filter. Without a queue, it lists the tasks of all queues, newest first.
   virtual absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size = 100,
                                              const std::string& page_token = "") = 0;
 
@@ -325,8 +329,65 @@ class Client {
   // As WaitTaskByKey, within a type or a group.
   absl::StatusOr<TaskInfo> WaitTaskOfKey(const UniqueKeyHolder& key, absl::Duration timeout);
 
+  // Task files; see docs/guides/files.md. The client's timeout applies to each request, not to a whole file.
+  // Unimplemented: this client does not support files.
+  //
+  // Passes a task's file to `sink`, without waiting for the task. NotFound: no such task or file. FailedPrecondition:
+  // the task is unfinished, and has no such input. DataLoss: what `sink` has received does not match the checksum.
+  virtual absl::Status Download(const TaskRef& task, const std::string& name, const FileSink& sink,
+                                FileOptions options = {});
+  // Download to a path, which is replaced only by a complete and verified file.
+  absl::Status DownloadTo(const TaskRef& task, const std::string& name, const std::string& path,
+                          FileOptions options = {});
+  // A signed URL that downloads the file. The lifetime and errors are those of ResultLink.
+  virtual absl::StatusOr<std::string> FileLink(const TaskRef& task, const std::string& name,
+                                               absl::Duration lifetime = absl::Hours(24), FileOptions options = {});
+  // Uploads a file for tasks of this queue, which EnqueueOptions::files does by itself. The broker deletes the file
+  // unless a task gets it within `keep_for` (1 s to 7 days).
+  virtual absl::StatusOr<File> UploadFile(const std::string& queue, const std::string& name, const FileSource& source,
+                                          absl::Duration keep_for = absl::Hours(1));
+  // Deletes an upload, unless a task has it. Makes one brief attempt.
+  virtual absl::Status AbortUpload(const std::string& queue, const File& file);
+
+  // Enqueues any number of tasks in order, in several atomic requests, and reads them only as needed. It stops at the
+  // first task that cannot be stored.
+  EnqueueAllResult EnqueueAll(const TaskGenerator& next) { return EnqueueGenerated(next); }
+  // EnqueueAll for a range of tasks.
+  template <class Range, class = decltype(std::begin(std::declval<Range&>()))>
+  EnqueueAllResult EnqueueAll(Range&& tasks);
+  // Waits until all tasks are finished, and returns for each, in order, what WaitTask would. Survives restarts of the
+  // broker. DeadlineExceeded: some are not finished yet.
+  virtual absl::StatusOr<std::vector<absl::StatusOr<TaskInfo>>> WaitTasks(const std::vector<TaskRef>& tasks,
+                                                                          absl::Duration timeout);
+  // WaitTasks that returns for each task what Wait would. `tasks` is a range of IDs, uids or EnqueueResults.
+  template <class Result, class Range = std::vector<TaskRef>>
+  absl::StatusOr<std::vector<internal::StatusOrVoid<Result>>> WaitAll(const Range& tasks, absl::Duration timeout);
+
+  // Calls that take the uid of an outbox row (client/outbox/enqueue.h). Until the relay has enqueued the row, waits and
+  // watches show a scheduled task with an empty `id`, a cancellation is stored for it, and GetTask returns NotFound.
+  // Afterwards, use TaskInfo::id with any other call. FailedPrecondition: the relay has rejected the row.
+  template <class Result>
+  absl::StatusOr<Result> Wait(const std::string& uid, absl::Duration timeout);
+  absl::StatusOr<TaskInfo> WaitTask(const std::string& uid, absl::Duration timeout);
+  absl::StatusOr<TaskInfo> WaitTaskOfType(const std::string& uid, const std::string& type, absl::Duration timeout);
+  void WaitAsync(const std::string& uid, absl::Duration timeout, WaitCallback done);
+  std::future<absl::StatusOr<TaskInfo>> WaitFuture(const std::string& uid, absl::Duration timeout);
+  std::shared_ptr<void> Watch(const std::string& uid, WatchCallback changed);
+  absl::StatusOr<bool> CancelTask(const std::string& uid, const std::string& reason = "");
+  absl::StatusOr<TaskInfo> GetTask(const std::string& uid, bool include_payload = false);
+
   // Converts the outcome of WaitTask or WaitAsync to that of Wait.
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);
+
+ protected:
+  // These implement the overloads above. They have their own names, so that a subclass does not hide any of them.
+  virtual EnqueueAllResult EnqueueGenerated(const TaskGenerator& next);
+  virtual absl::StatusOr<TaskInfo> WaitTaskByUid(const std::string& uid, const std::string& type,
+                                                 absl::Duration timeout);
+  virtual void WaitAsyncByUid(const std::string& uid, absl::Duration timeout, WaitCallback done);
+  virtual std::shared_ptr<void> WatchByUid(const std::string& uid, WatchCallback changed);
+  virtual absl::StatusOr<bool> CancelTaskByUid(const std::string& uid, const std::string& reason);
+  virtual absl::StatusOr<TaskInfo> GetTaskByUid(const std::string& uid, bool include_payload);
 };
 
 namespace internal {
@@ -352,6 +413,43 @@ absl::StatusOr<Result> Client::Wait(TaskId id, absl::Duration timeout) {
   } else {
     return internal::DecodeTaskResult<Result>(WaitTask(id, timeout));
   }
+}
+
+template <class Result>
+absl::StatusOr<Result> Client::Wait(const std::string& uid, absl::Duration timeout) {
+  if constexpr (std::is_same_v<Result, std::string>) {
+    return ResultOf(WaitTask(uid, timeout));
+  } else {
+    return internal::DecodeTaskResult<Result>(WaitTask(uid, timeout));
+  }
+}
+
+template <class Range, class>
+EnqueueAllResult Client::EnqueueAll(Range&& tasks) {
+  auto item = std::begin(tasks);
+  bool first = true;
+  return EnqueueGenerated([&]() -> absl::StatusOr<std::optional<NewTask>> {
+    if (!std::exchange(first, false)) ++item;
+    if (item == std::end(tasks)) return std::optional<NewTask>();
+    return std::optional<NewTask>(std::in_place, *item);
+  });
+}
+
+template <class Result, class Range>
+absl::StatusOr<std::vector<internal::StatusOrVoid<Result>>> Client::WaitAll(const Range& tasks,
+                                                                            absl::Duration timeout) {
+  auto finished = WaitTasks(std::vector<TaskRef>(std::begin(tasks), std::end(tasks)), timeout);
+  if (!finished.ok()) return finished.status();
+  std::vector<internal::StatusOrVoid<Result>> results;
+  results.reserve(finished->size());
+  for (absl::StatusOr<TaskInfo>& task : *finished) {
+    if constexpr (std::is_same_v<Result, std::string>) {
+      results.push_back(ResultOf(std::move(task)));
+    } else {
+      results.push_back(internal::DecodeTaskResult<Result>(std::move(task)));
+    }
+  }
+  return results;
 }
 
 template <class Result>

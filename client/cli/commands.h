@@ -21,6 +21,8 @@ void AddTaskListCommand(const CommandGroup& group);
 void AddTaskUpdateCommand(const CommandGroup& group);
 void AddTaskDeleteCommand(const CommandGroup& group);
 void AddTaskStreamCommand(const CommandGroup& group);
+void AddTaskDownloadCommand(const CommandGroup& group);
+void AddTaskLinkCommand(const CommandGroup& group);
 void AddWorkflowCommands(const CommandGroup& root);
 // list, into the group `workflow`.
 void AddWorkflowListCommand(const CommandGroup& group);

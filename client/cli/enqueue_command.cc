@@ -3,6 +3,7 @@
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/enqueue_lines.h"
+#include "client/cli/files/attach.h"
 #include "client/cli/json_payload.h"
 #include "client/cli/spool_command.h"
 #include "client/cli/task_fields.h"
@@ -21,6 +22,7 @@ struct EnqueueArguments : TaskArguments {
   std::string request_id;
   std::string signal;
   std::string signal_value;
+  std::vector<std::string> attachments;
   SpoolFlags spool;
   bool stdin_lines = false;
   bool all_or_none = false;
@@ -54,6 +56,7 @@ NewTask ToTask(const EnqueueArguments& arguments, absl::Time now) {
 }
 
 absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& arguments) {
+  ASSIGN_OR_RETURN(Attachments files, ParseAttachments(context, arguments.attachments, arguments.file == "-"));
   NewTask task = ToTask(arguments, context.Now());
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
   if (arguments.HasPayload()) RETURN_IF_ERROR(PrepareJsonPayload(arguments.spec.content_type(), &task.payload));
@@ -74,7 +77,7 @@ absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& 
     if (sent.results().empty()) return kExitOk;
     return ReportEnqueued(context, reported, sent.results(0), /*wait=*/false);
   }
-  ASSIGN_OR_RETURN(const v1::EnqueueResponse response, Call(context, &TaskStub::Enqueue, request));
+  ASSIGN_OR_RETURN(const v1::EnqueueResponse response, EnqueueWithFiles(context, &request, std::move(files)));
   return ReportEnqueued(context, reported, response.result(), arguments.wait);
 }
 
@@ -84,6 +87,9 @@ absl::Status CheckSpoolFlags(const EnqueueArguments& arguments) {
     return absl::InvalidArgumentError("--spool-max-bytes and --spool-timeout require --spool");
   }
   if (arguments.wait) return absl::InvalidArgumentError("use either --spool or --wait; a spooled task has no ID yet");
+  if (!arguments.attachments.empty()) {
+    return absl::InvalidArgumentError("use either --spool or --attach; files are uploaded to a broker, not spooled");
+  }
   if (!arguments.request_id.empty()) {
     return absl::InvalidArgumentError("--spool chooses its own request ID; use --unique-key instead of --request-id");
   }
@@ -113,6 +119,9 @@ absl::Status Check(const EnqueueArguments& arguments) {
   }
   if (arguments.stdin_lines && !arguments.signal.empty()) {
     return absl::InvalidArgumentError("--signal applies to a single task and cannot be used with --stdin-lines");
+  }
+  if (arguments.stdin_lines && !arguments.attachments.empty()) {
+    return absl::InvalidArgumentError("--attach applies to a single task and cannot be used with --stdin-lines");
   }
   if (arguments.signal.empty() && !arguments.signal_value.empty()) {
     return absl::InvalidArgumentError("--signal-value requires --signal");
@@ -145,6 +154,7 @@ void AddEnqueueCommand(const CommandGroup& root) {
       root.Add("enqueue", "Enqueue a task and print its ID, or enqueue one task per line of standard input",
                "penstock enqueue mail mail.send '{\"to\": \"ann\"}' --content-type application/json\n"
                "penstock enqueue reports report.generate --file request.bin --wait > report.html\n"
+               "penstock enqueue reports report.generate --attach junit.xml\n"
                "penstock enqueue mail mail.send hello --delay 10m --max-attempts 5 --unique-key ann-hello\n"
                "penstock enqueue thumbs thumb.make --stdin-lines < paths.txt\n"
                "penstock enqueue orders order.ship --stdin-lines --all-or-none < orders.jsonl",
@@ -152,6 +162,7 @@ void AddEnqueueCommand(const CommandGroup& root) {
   AddField(command, &arguments.spec, "QUEUE", "queue", "Queue name; the queue is created on first use")->required();
   AddField(command, &arguments.spec, "TYPE", "type", "Task type, which selects the handler")->required();
   AddPayloadFields(command, FieldsOf::kNewTask, &arguments);
+  AddAttachOption(command, &arguments.attachments);
   command.add_flag("--stdin-lines", arguments.stdin_lines,
                    "Enqueue each non-empty line of standard input as the payload of a task");
   command.add_flag("--all-or-none", arguments.all_or_none,

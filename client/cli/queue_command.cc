@@ -20,6 +20,7 @@
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
+#include "nlohmann/json.hpp"
 
 namespace penstock::cli {
 namespace {
@@ -246,9 +247,27 @@ absl::Status PrintQueue(CommandContext& context, const v1::Queue& queue) {
   return PrintMessage(context, queue, queue.name(), [&] { return RenderQueue(context, queue); });
 }
 
+std::string RenderGroupBacklogs(const CommandContext& context, const v1::GetQueueResponse& response) {
+  Table table;
+  for (const v1::GroupStats& group : response.groups()) {
+    table.Add({{{.title = "GROUP", .shrink_to = 16}, group.group().empty() ? "(none)" : group.group()},
+               {{.title = "AVAILABLE", .right = true}, FormatCount(group.available())},
+               {{.title = "OLDEST", .right = true}, penstock::FormatDuration(FromProto(group.oldest_age()))}});
+  }
+  return table.Render(context.MakeTableOptions());
+}
+
 absl::Status ShowQueue(CommandContext& context, const std::string& name) {
-  ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
-  return PrintQueue(context, queue);
+  v1::GetQueueRequest request;
+  request.set_name(name);
+  request.set_include_groups(true);
+  ASSIGN_OR_RETURN(const v1::GetQueueResponse response, Call(context, &AdminStub::GetQueue, request));
+  const v1::Queue& queue = response.queue();
+  if (response.groups().empty()) return PrintQueue(context, queue);
+  nlohmann::ordered_json both = nlohmann::ordered_json::parse(MessageJson(response));
+  both["queue"]["groups"] = std::move(both["groups"]);
+  return PrintObject(context, both["queue"].dump(), queue.name(),
+                     [&] { return RenderQueue(context, queue) + "\n" + RenderGroupBacklogs(context, response); });
 }
 
 Row QueueRow(const v1::Queue& queue, absl::Time) {
@@ -490,8 +509,8 @@ void AddQueueCommands(const CommandGroup& root) {
   group.AddList("List queues by name", "penstock queue list\npenstock queue list -o name", "queues",
                 &AdminStub::ListQueues, &v1::ListQueuesResponse::queues, QueueRow);
 
-  auto [get, name] =
-      group.Add("get", "Show a queue's task counts, rates and settings", "penstock queue get mail", ShowQueue);
+  auto [get, name] = group.Add("get", "Show a queue's task counts, rates, settings and most backlogged groups",
+                               "penstock queue get mail", ShowQueue);
   AddText(get, "QUEUE", &name, "QUEUE", "Queue name")->required();
 
   AddQueueWatchCommand(group);

@@ -86,8 +86,12 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const TaskSelector& ta
   const bool as_table = context.globals.format == Format::kTable;
   ListPrinter table(context, "tasks");
   std::vector<int> codes;
-  for (const std::string& id : ids) {
-    const absl::StatusOr<v1::Task> task = WaitUntilFinished(context, id, deadline, kLookEvery, look);
+  BatchWait batch(context, ids, deadline);
+  for (size_t i = 0; i < ids.size(); ++i) {
+    const std::string& id = ids[i];
+    std::optional<v1::Task> finished = batch.Take(i);
+    const absl::StatusOr<v1::Task> task = finished ? absl::StatusOr<v1::Task>(*std::move(finished))
+                                                   : WaitUntilFinished(context, id, deadline, kLookEvery, look);
     if (!task.ok()) context.Error(ids.size() == 1 ? task.status() : Annotate(task.status(), id));
     codes.push_back(task.ok() ? ReportOutcome(context, *task) : ExitCodeOf(task.status()));
     if (!task.ok()) continue;
@@ -300,11 +304,8 @@ void AddTaskCommands(const CommandGroup& root) {
   AddPartArguments(result, &resulted);
   result.add_flag("--wait", resulted.wait, "Wait for the task to finish, up to --timeout");
 
-  auto [link, linked] =
-      group.AddForEachTask("link", "Create expiring signed URLs for reading task results without a token",
-                           "penstock task link 0000000004000 --for 7d", "TASK", &TaskStub::CreateResultLink,
-                           [](const auto&, const v1::CreateResultLinkResponse& response) { return response.url(); });
-  AddField(link, &linked, "--for DURATION", "lifetime", "Expire the URLs after this long, at most 30d [24h]", 1);
+  AddTaskDownloadCommand(group);
+  AddTaskLinkCommand(group);
 
   auto [tail, tailed] = group.Add("tail", "Follow a task's log and state until it finishes",
                                   "penstock task tail 0000000004000", TailTask);

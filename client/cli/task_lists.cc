@@ -121,7 +121,9 @@ absl::Status ListWorkflowsAndReleases(CommandContext& context, const ListArgumen
 }
 
 absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) {
-  if (arguments.newest || arguments.filter.filter.workflows() || !arguments.filter.filter.text().empty())
+  const v1::TaskFilter& given = arguments.filter.filter;
+  const bool group_in_all_queues = !given.group().empty() && given.queue().empty() && !arguments.dead_letters;
+  if (arguments.newest || given.workflows() || !given.text().empty() || group_in_all_queues)
     return ListNewest(context, arguments);
   if (const std::string& parent = arguments.filter.filter.parent(); !parent.empty()) {
     // An older broker would ignore the parent and list every task. The parent itself may be deleted or unreadable.
@@ -184,6 +186,7 @@ void AddTaskListCommand(const CommandGroup& group) {
       group.Add("list", "List tasks in one queue or in all queues",
                 "penstock task list --queue mail --state running\n"
                 "penstock task list --unique-key order-2001\n"
+                "penstock task list --group acme\n"
                 "penstock task list --queue mail --state dead,retryable --error timeout --created-after 2h\n"
                 "penstock task list --queue mail --where 'payload.customer == 42 && payload.plan != \"free\"'\n"
                 "penstock task list --queue mail --state retryable --limit 0 -o name | xargs penstock task retry",

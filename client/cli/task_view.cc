@@ -70,13 +70,15 @@ class Story : private Facts {
     if (!spec.has_workflow()) Add("attempts", Attempts());
     Add("worker", Printable(task_.worker()));
     if (task_.has_progress()) {
-      Add("progress", fmt::format("{}, reported {}", ProgressText(task_.progress()),
-                                  Relative(FromProto(task_.progress().update_time()), now_)));
+      const v1::Progress& progress = task_.progress();
+      const std::string reported = ", reported " + Relative(FromProto(progress.update_time()), now_);
+      Add("progress", ProgressText(progress) + (progress.has_update_time() ? reported : ""));
     }
     if (!spec.payload().empty()) Add("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
     if (!task_.checkpoint().empty()) Add("checkpoint", Bytes(task_.checkpoint(), "", "checkpoint"));
     if (IsUnavailableResult(task_.result_content_type())) Add("result", "unavailable; see the task's log");
     if (!task_.result().empty()) Add("result", Bytes(task_.result(), task_.result_content_type(), "result"));
+    AddFileFacts(task_, this);
     if (task_.withheld())
       Add("withheld", "payload, headers, checkpoint and result require the read-payloads permission");
     Add("log", fmt::format("penstock task tail {}", task_.task_id()));
@@ -260,6 +262,17 @@ void AddStopFacts(const CommandContext& context, const v1::Task& task, const std
   facts->Add("to move",
              fmt::format("penstock workflow move {} --to RELEASE, if the code of another release can continue it",
                          task.task_id()));
+}
+
+void AddFileFacts(const v1::Task& task, Facts* facts) {
+  const auto add = [facts](std::string_view label, const v1::TaskFile& file) {
+    facts->Add(label,
+               Printable(fmt::format("{}, {} of {}", file.name(), FormatSize(file.size()), file.content_type())));
+  };
+  for (const v1::TaskFile& file : task.spec().files()) add("input", file);
+  for (const v1::TaskFile& file : task.files()) add("output", file);
+  if (task.files().empty() && task.spec().files().empty()) return;
+  facts->Add("files", fmt::format("penstock task download {} NAME", task.task_id()));
 }
 
 std::string RetryAdvice(const std::string& id, const v1::ExplainTaskResponse& explain) {

@@ -30,6 +30,8 @@ std::string ProgressText(const v1::Progress& progress);
 
 // Adds where and why a workflow has stopped, if it has. Omits a cause that the lines in `explained` give.
 void AddStopFacts(const CommandContext& context, const v1::Task& task, const std::string& explained, Facts* facts);
+// Lists the task's input and output files.
+void AddFileFacts(const v1::Task& task, Facts* facts);
 // The command that retries a dead workflow, or the broker's reason for refusing it.
 std::string RetryAdvice(const std::string& id, const v1::ExplainTaskResponse& explain);
 

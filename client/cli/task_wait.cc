@@ -139,6 +139,38 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
   }
 }
 
+std::optional<v1::Task> BatchWait::Take(size_t position) {
+  while (!known_.contains(position)) {
+    if (!enabled_ || !Fetch(position)) return std::nullopt;
+  }
+  return std::move(known_.extract(position).mapped());
+}
+
+bool BatchWait::Fetch(size_t first) {
+  constexpr size_t kTasksMax = 1'000;
+  v1::WaitTasksRequest request;
+  std::vector<size_t> positions;
+  for (size_t i = first; i < std::min(ids_.size(), first + kTasksMax); ++i) {
+    if (known_.contains(i)) continue;
+    positions.push_back(i);
+    request.add_task_ids(ids_[i]);
+  }
+  const absl::Duration time = std::clamp(deadline_ - ElapsedNow(), kFirst, absl::Seconds(1));
+  SetProto(time, request.mutable_timeout());
+  const absl::StatusOr<Connection*> broker = context_.Broker();
+  absl::StatusOr<v1::WaitTasksResponse> response =
+      broker.ok() ? (*broker)->Call(&TaskStub::WaitTasks, request, time + absl::Seconds(5)) : broker.status();
+  enabled_ = response.ok();
+  if (!enabled_) return false;
+  const size_t known_before = known_.size();
+  for (v1::WaitTasksResponse::Entry& entry : *response->mutable_entries()) {
+    if (entry.index() >= positions.size()) continue;
+    std::optional<v1::Task>& task = known_[positions[entry.index()]];
+    if (entry.has_task()) task = std::move(*entry.mutable_task());
+  }
+  return known_.size() > known_before;
+}
+
 int ReportOutcome(CommandContext& context, const v1::Task& task) {
   if (task.state() == v1::TASK_STATE_COMPLETED) return kExitOk;
   std::string what = fmt::format("task {} is {}", task.task_id(), StateWord(task.state()));

@@ -2,7 +2,10 @@
 #define PENSTOCK_CLIENT_CLI_TASK_WAIT_H_
 
 #include <functional>
+#include <map>
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -18,6 +21,26 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
                                            absl::Duration every = absl::Minutes(10),
                                            const std::function<absl::Status(const v1::Task&)>& look = nullptr,
                                            bool until_failure = false);
+
+// Waits for several tasks with few calls. It leaves slow tasks and errors to WaitUntilFinished, which explains them.
+class BatchWait {
+ public:
+  BatchWait(CommandContext& context, const std::vector<std::string>& ids, absl::Duration deadline)
+      : context_(context), ids_(ids), deadline_(deadline), enabled_(ids.size() > 1) {}
+
+  // Returns the task at this position if it has finished, or finishes soon. Call it for each position in order.
+  std::optional<v1::Task> Take(size_t position);
+
+ private:
+  // Waits briefly for the unknown tasks from `first` on. False: none of them has finished.
+  bool Fetch(size_t first);
+
+  CommandContext& context_;
+  const std::vector<std::string>& ids_;
+  const absl::Duration deadline_;
+  bool enabled_;
+  std::map<size_t, std::optional<v1::Task>> known_;  // absent: the task has an error
+};
 
 // Says on standard error why a finished task did not complete. 0 if it did, 1 if it is dead or cancelled.
 int ReportOutcome(CommandContext& context, const v1::Task& task);

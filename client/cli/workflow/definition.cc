@@ -71,6 +71,7 @@ absl::Status ReadStepField(const YamlEntry& entry, v1::WorkflowStep* step) {
   if (key == "sleep") return ReadDuration(entry, step->mutable_sleep());
   if (key == "timeout") return ReadDuration(entry, step->mutable_timeout());
   if (key == "depends_on") return ReadStrings(entry, step->mutable_depends_on());
+  if (key == "files_from") return ReadStrings(entry, step->mutable_files_from());
   if (key == "input") return ReadName(entry, step->mutable_input());
   if (key == "inputs") return ReadStringMap(entry, step->mutable_inputs());
   if (key == "for_each") return ReadName(entry, step->mutable_for_each());
@@ -199,7 +200,7 @@ class DefinitionReader {
 
   const Keys graph_keys_ = {"name", "steps", "output", "fail_fast"};
   const Keys step_keys_ = {"type",   "workflow", "signal", "sleep",         "timeout",      "depends_on", "input",
-                           "inputs", "for_each", "when",   "allow_failure", "max_failures", "literal"};
+                           "inputs", "for_each", "when",   "allow_failure", "max_failures", "literal",    "files_from"};
   SourceMap& sources_;
   std::vector<std::string>* const warnings_;
   TaskOptionReader options_;

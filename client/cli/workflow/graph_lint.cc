@@ -84,6 +84,9 @@ class GraphLint {
     for (const workflow_sources::Use& use : workflow_sources::UsesOf(step)) {
       if (!use.source.starts_with('$')) names.push_back(use.source);
     }
+    for (const std::string& source : step.files_from()) {
+      if (!source.starts_with('$')) names.push_back(source);
+    }
     for (const std::string_view name : names) {
       const int dependency = NumberOf(name);
       if (dependency < 0 || !Analyze(dependency)) return false;

@@ -181,7 +181,8 @@ absl::Status CheckPlaceholders(const YamlNode& map, const YamlNode& steps, std::
     }
   }
   for (const YamlEntry& entry : map.entries) {
-    if (IsOneOf(entry.key, {"steps", "workflow", "input", "inputs", "for_each", "depends_on", "output", "when"}) ||
+    if (IsOneOf(entry.key,
+                {"steps", "workflow", "input", "inputs", "for_each", "depends_on", "files_from", "output", "when"}) ||
         entry.key.starts_with("x-") || std::find(literal.begin(), literal.end(), entry.key) != literal.end())
       continue;
     RETURN_IF_ERROR(PlaceholderCheck(map, steps, entry.key, warnings).Visit(entry.value, entry.key));

@@ -116,6 +116,7 @@ std::string RenderSnapshot(const CommandContext& context, const Snapshot& snapsh
     facts.Add("duration", penstock::FormatDuration(std::max(took, absl::ZeroDuration())));
   }
   if (!task.result().empty()) facts.Add("result", "penstock task result " + task.task_id());
+  AddFileFacts(task, &facts);
   for (const auto& signal : snapshot.workflow.unread_signals()) {
     facts.Add("unread",
               Printable(fmt::format("signal {}, sent {}{}", signal.name(), Relative(FromProto(signal.send_time()), now),

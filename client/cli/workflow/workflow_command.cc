@@ -3,6 +3,7 @@
 #include "absl/strings/numbers.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/files/attach.h"
 #include "client/cli/json_payload.h"
 #include "client/cli/output.h"
 #include "client/cli/task_view.h"
@@ -23,6 +24,7 @@ namespace {
 struct RunArguments : TaskArguments {
   std::string definition_file;
   std::string request_id;
+  std::vector<std::string> attachments;
   bool wait = false;
   bool dry_run = false;
 };
@@ -40,6 +42,8 @@ absl::Status Validate(CommandContext& context, const Definition& definition) {
 }
 
 absl::StatusOr<int> Run(CommandContext& context, const RunArguments& arguments) {
+  const bool stdin_taken = arguments.definition_file == "-" || arguments.file == "-";
+  ASSIGN_OR_RETURN(Attachments files, ParseAttachments(context, arguments.attachments, stdin_taken));
   ASSIGN_OR_RETURN(Definition definition, LoadDefinition(context, arguments.definition_file, arguments));
   if (arguments.dry_run) {
     RETURN_IF_ERROR(Validate(context, definition));
@@ -49,7 +53,7 @@ absl::StatusOr<int> Run(CommandContext& context, const RunArguments& arguments) 
   request.set_request_id(arguments.request_id);
   request.mutable_task()->Swap(&definition.task);
   RETURN_IF_ERROR(PropagateTrace(TraceOfEnvironment(), request.mutable_task()->mutable_headers()));
-  const absl::StatusOr<v1::EnqueueResponse> response = Call(context, &TaskStub::Enqueue, request);
+  const absl::StatusOr<v1::EnqueueResponse> response = EnqueueWithFiles(context, &request, std::move(files));
   if (!response.ok()) return definition.sources.Locate(response.status());
   return ReportEnqueued(context, request.task(), response->result(), arguments.wait);
 }
@@ -65,6 +69,7 @@ void AddRun(const CommandGroup& group) {
       ->required();
   AddField(command, &arguments.spec, "INPUT", "payload", "Input that steps refer to as $input", 0, 0, &arguments.given);
   AddText(command, "--file", &arguments.file, "FILE", "Read the input from this file; use - for standard input");
+  AddAttachOption(command, &arguments.attachments);
   AddField(command, &arguments.spec, "-q,--queue QUEUE", "queue",
            "Use this queue for the workflow and for steps that name none");
   command.add_flag("--wait", arguments.wait, "Wait for the workflow to finish, up to --timeout, and print its result");

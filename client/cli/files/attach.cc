@@ -1,0 +1,82 @@
+#include "client/cli/files/attach.h"
+
+#include <unistd.h>
+
+#include <cerrno>
+#include <utility>
+
+#include "client/cli/calls.h"
+#include "client/files/local.h"
+#include "client/files/spec.h"
+#include "client/files/uploads.h"
+#include "common/status.h"
+
+namespace penstock::cli {
+namespace {
+
+FileSource StandardInputSource(int fd) {
+  return FileSource::Reader([fd](char* buffer, size_t size) -> absl::StatusOr<size_t> {
+    while (true) {
+      const ssize_t count = read(fd, buffer, size);
+      if (count >= 0) return static_cast<size_t>(count);
+      if (errno != EINTR) return absl::ErrnoToStatus(errno, "cannot read standard input");
+    }
+  });
+}
+
+// Returns the name and the path. A value that is an existing path is never split.
+std::pair<std::string, std::string> SplitAttachment(const std::string& value) {
+  const size_t equals = value.find('=');
+  if (equals < value.find('/') && access(value.c_str(), F_OK) != 0) {
+    return {value.substr(0, equals), value.substr(equals + 1)};
+  }
+  return {value.substr(value.rfind('/') + 1), value};
+}
+
+}  // namespace
+
+void AddAttachOption(CLI::App& command, std::vector<std::string>* out) {
+  const auto add = [out](const std::string& value) { out->push_back(value); };
+  AddTexts(command, "--attach", add, "FILE",
+           "Upload an input file; NAME=FILE renames it, and NAME=- reads standard input (repeatable)");
+}
+
+absl::StatusOr<Attachments> ParseAttachments(const CommandContext& context, const std::vector<std::string>& values,
+                                             bool stdin_taken) {
+  const auto invalid = [](const std::string& problem) { return absl::InvalidArgumentError("--attach: " + problem); };
+  Attachments files;
+  for (const std::string& value : values) {
+    if (value == "-") return invalid("standard input needs a name; use NAME=-");
+    const auto [name, path] = SplitAttachment(value);
+    if (path == "-" && std::exchange(stdin_taken, true)) return invalid("only one argument can read standard input");
+    const FileSource source = path == "-" ? StandardInputSource(context.console.in) : FileSource::Path(path);
+    const absl::Status readable = file_transfer::CheckReadable(source);
+    if (!readable.ok()) return invalid(std::string(readable.message()));
+    RETURN_IF_ERROR(file_transfer::CheckSource("--attach", name, source));
+    if (!files.emplace(name, source).second) {
+      return invalid("two files have the name " + name + "; rename one with NAME=FILE");
+    }
+  }
+  return files;
+}
+
+absl::StatusOr<v1::EnqueueResponse> EnqueueWithFiles(CommandContext& context, v1::EnqueueRequest* request,
+                                                     Attachments files) {
+  if (files.empty()) return Call(context, &TaskStub::Enqueue, *request);
+  ASSIGN_OR_RETURN(const std::unique_ptr<Client> client, ConnectForTransfer(context));
+  NewTask holder{request->task().queue(), "upload"};  // only its queue and files are used
+  holder.options.files = std::move(files);
+  file_transfer::Uploads uploads(*client);
+  RETURN_IF_ERROR(uploads.Add(holder));
+  RETURN_IF_ERROR(file_transfer::FillFiles(holder.options.files, request->mutable_task()));
+  absl::StatusOr<v1::EnqueueResponse> response = Call(context, &TaskStub::Enqueue, *request);
+  uploads.AbortIfRejected(response.status());
+  return response;
+}
+
+absl::StatusOr<std::unique_ptr<Client>> ConnectForTransfer(CommandContext& context) {
+  RETURN_IF_ERROR(Call(context, &AdminStub::GetProtocol, v1::GetProtocolRequest()).status());
+  return Client::Connect(context.MakeClientOptions());
+}
+
+}  // namespace penstock::cli
