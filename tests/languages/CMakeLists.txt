@@ -1,5 +1,5 @@
 # The driver of the C++ library, and the cases with it.
-penstock_program(language_driver SOURCES driver.cc driver_json.cc driver_output.cc driver_steps.cc DEPENDS penstock_client penstock_health_server)
+penstock_program(language_driver SOURCES driver.cc driver_files.cc driver_json.cc driver_output.cc driver_steps.cc DEPENDS penstock_client penstock_health_server)
 target_include_directories(language_driver SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 penstock_unoptimised(language_driver)
 

@@ -15,10 +15,12 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "client/client.h"
 #include "client/typed/task_definition.h"
 #include "common/mutex.h"
 #include "penstock/v1/task.pb.h"
+#include "tests/languages/driver_files.h"
 #include "tests/languages/driver_json.h"
 #include "tests/languages/driver_output.h"
 #include "tests/languages/driver_steps.h"
@@ -49,6 +51,7 @@ Json Answer(const char* name, const absl::StatusOr<std::vector<Value>>& values) 
 Json Answer(const absl::StatusOr<TaskId>& id) {
   return id.ok() ? Ok({{"task_id", id->ToString()}}) : Error(id.status());
 }
+Json AnswerJson(const absl::StatusOr<Json>& value) { return value.ok() ? Ok(*value) : Error(value.status()); }
 // A task that is not finished when its time is up is an error here.
 Json AnswerWait(const absl::StatusOr<TaskInfo>& task) {
   if (task.ok() && !task->finished()) return Error(absl::DeadlineExceededError("the task is not finished"));
@@ -169,16 +172,18 @@ class Runs {
           }));
     }
     std::vector<std::optional<Outcome>> ended(tasks.size());
+    std::vector<RunFiles> files(tasks.size());
     for (size_t left = tasks.size(); left > 0;) {
       const Json order = mail->Take();
       if (order.is_null()) return std::vector<Outcome>(tasks.size(), Outcome::Release());
       const auto place = static_cast<size_t>(order.at("run").get<int>() - first);
-      const absl::Status status = Obey(order, tasks[place].context);
-      Json answer = Answer(status);
+      const bool about_files = order.at("do") == "read_file" || order.at("do") == "attach";
+      const absl::Status status = about_files ? absl::OkStatus() : Obey(order, tasks[place].context);
+      Json answer = about_files ? AnswerJson(files[place].Obey(order, tasks[place].context)) : Answer(status);
       answer["id"] = order.at("id");
       output_->Write(answer);
       if (!status.ok() || order.at("do") != "end") continue;
-      if (!std::exchange(ended[place], Finish(order, tasks[place].context))) --left;
+      if (!std::exchange(ended[place], Finish(order, tasks[place].context, files[place]))) --left;
     }
     std::vector<Outcome> outcomes;
     outcomes.reserve(ended.size());
@@ -215,7 +220,8 @@ class Runs {
     return first;
   }
 
-  Outcome Finish(const Json& order, TaskContext& context) {
+  Outcome Finish(const Json& order, TaskContext& context, const RunFiles& files) {
+    if (order.contains("returns_file")) return files.Return(order.at("returns_file").get<std::string>());
     if (order.value("outcome", "") != "steps") return ToOutcome(order);
     return RunStepScript(order.at("steps"), context, [&](const char* event, const std::string& step) {
       output_->Write(
@@ -365,6 +371,13 @@ class RunningWorker {
 
 TaskId IdOf(const Json& request) { return TaskId::Parse(request.at("task_id").get<std::string>()).value_or(TaskId()); }
 
+// The calls that take a uid get the text as it is, unless it is an ID.
+template <class Function>
+auto WithIdOrUid(const Json& request, Function call) {
+  const std::string text = request.at("task_id");
+  return text.size() == 36 ? call(text) : call(IdOf(request));
+}
+
 bool ByKey(const Json& request) { return !request.contains("task_id"); }
 std::string QueueOf(const Json& request) { return request.value("queue", ""); }
 std::string KeyOf(const Json& request) { return request.value("unique_key", ""); }
@@ -380,6 +393,35 @@ Json Fetch(Client& client, const Json& request) {
   const auto fetched = client.Fetch(ToNewTask(request.at("task")), ToDuration(request, "timeout", kTimeout));
   const bool failed = absl::IsAborted(fetched.status()) || absl::IsCancelled(fetched.status());
   return failed ? Error(absl::FailedPreconditionError(fetched.status().message())) : Answer(fetched);
+}
+
+Json EnqueueAll(Client& client, const Json& request) {
+  const bool listed = request.contains("tasks");
+  const size_t count = listed ? request.at("tasks").size() : request.at("count").get<size_t>();
+  size_t index = 0;
+  const EnqueueAllResult result = client.EnqueueAll([&]() -> std::optional<NewTask> {
+    if (index == count) return std::nullopt;
+    ++index;
+    return ToNewTask(listed ? request.at("tasks").at(index - 1) : request.at("task"));
+  });
+  Json answer = {{"task_ids", Json::array()}};
+  for (const EnqueueResult& stored : result.stored) answer["task_ids"].push_back(stored.id.ToString());
+  if (!result.ok()) answer["error"] = ToJson(result.status);
+  return Ok(answer);
+}
+
+Json WaitAll(Client& client, const Json& request) {
+  const auto results = client.WaitAll<std::string>(request.at("task_ids").get<std::vector<std::string>>(),
+                                                   ToDuration(request, "timeout", kTimeout));
+  if (!results.ok()) return Error(results.status());
+  Json list = Json::array();
+  for (const absl::StatusOr<std::string>& result : *results) {
+    const absl::Status& status = result.status();
+    const bool failed = absl::IsAborted(status) || absl::IsCancelled(status);
+    list.push_back(result.ok() ? Json{{"result", absl::Base64Escape(*result)}}
+                               : Error(failed ? absl::FailedPreconditionError(status.message()) : status));
+  }
+  return Ok(list);
 }
 
 Json InvalidateCache(Client& client, const Json& request) {
@@ -412,7 +454,8 @@ const std::map<std::string, Call>& TaskCalls() {
       {"get",
        [](Client& c, const Json& r) {
          const bool payload = r.value("include_payload", false);
-         return Answer(ByKey(r) ? c.GetTaskByKey(QueueOf(r), KeyOf(r), payload) : c.GetTask(IdOf(r), payload));
+         if (ByKey(r)) return Answer(c.GetTaskByKey(QueueOf(r), KeyOf(r), payload));
+         return Answer(WithIdOrUid(r, [&](const auto& task) { return c.GetTask(task, payload); }));
        }},
       {"wait",
        [](Client& c, const Json& r) {
@@ -427,7 +470,8 @@ const std::map<std::string, Call>& TaskCalls() {
        [](Client& c, const Json& r) {
          const std::string reason = r.value("reason", "");
          const absl::StatusOr<bool> cancelled =
-             ByKey(r) ? c.CancelTaskByKey(QueueOf(r), KeyOf(r), reason) : c.CancelTask(IdOf(r), reason);
+             ByKey(r) ? c.CancelTaskByKey(QueueOf(r), KeyOf(r), reason)
+                      : WithIdOrUid(r, [&](const auto& task) { return c.CancelTask(task, reason); });
          return cancelled.ok() ? Ok({{"cancelled", *cancelled}}) : Error(cancelled.status());
        }},
       {"retry", [](Client& c, const Json& r) { return Answer(c.RetryTask(IdOf(r))); }},
@@ -476,6 +520,10 @@ const std::map<std::string, Call>& TaskCalls() {
          const absl::StatusOr<std::string> url = c.StreamLink(IdOf(r), ToDuration(r, "lifetime", absl::Hours(24)));
          return url.ok() ? Ok({{"url", *url}}) : Error(url.status());
        }},
+      {"download", [](Client& c, const Json& r) { return AnswerJson(DownloadFile(c, r)); }},
+      {"file_link", [](Client& c, const Json& r) { return AnswerJson(CreateFileLink(c, r)); }},
+      {"enqueue_all", EnqueueAll},
+      {"wait_all", WaitAll},
       {"enqueue_or_spool", EnqueueOrSpool},
       {"spool.status", [](Client& c, const Json&) { return Answer(c.GetSpoolStatus()); }},
       {"spool.flush",
@@ -619,6 +667,8 @@ class Driver {
     const std::string what = request.at("do");
     if (request.contains("run")) {
       if (!runs_.Put(request)) Reply(request, Error(absl::NotFoundError("no handler waits for orders about this run")));
+    } else if ((what == "enqueue" || what == "enqueue_many") && HasFiles(request)) {
+      threads_.Start([this, what, request] { Guard(request, [&] { BeginCall(what, request); }); });  // uploads block
     } else if (what == "enqueue" || what == "enqueue_many" || (what == "wait" && !ByKey(request))) {
       Guard(request, [&] { BeginCall(what, request); });
     } else {
@@ -650,8 +700,10 @@ class Driver {
     const std::shared_ptr<Client> client = ClientOf(request);
     const absl::Duration timeout = ToDuration(request, "timeout", absl::ZeroDuration());
     if (what == "wait") {
-      client->WaitAsync(IdOf(request), timeout == absl::ZeroDuration() ? kTimeout : timeout,
-                        [this, request](const absl::StatusOr<TaskInfo>& task) { Reply(request, AnswerWait(task)); });
+      const auto reply = [this, request](const absl::StatusOr<TaskInfo>& task) { Reply(request, AnswerWait(task)); };
+      WithIdOrUid(request, [&](const auto& id) {
+        client->WaitAsync(id, timeout == absl::ZeroDuration() ? kTimeout : timeout, reply);
+      });
     } else if (what == "enqueue") {
       NewTask task = ToNewTask(request.at("task"));
       task.options.timeout = timeout;
@@ -771,12 +823,13 @@ class Driver {
 
   Json BeginWatch(const Json& request) {
     const int id = request.at("id");
-    Keep(request, ClientOf(request)->Watch(IdOf(request), [this, id](const absl::StatusOr<TaskInfo>& task) {
+    const auto changed = [this, id](const absl::StatusOr<TaskInfo>& task) {
       Json event = task.ok() ? Json{{"task", ToJson(*task)}} : Error(task.status());
       event["event"] = "watched";
       event["of"] = id;
       output_.Write(event);
-    }));
+    };
+    Keep(request, WithIdOrUid(request, [&](const auto& task) { return ClientOf(request)->Watch(task, changed); }));
     return Ok();
   }
 

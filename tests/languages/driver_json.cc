@@ -1,5 +1,6 @@
 #include "tests/languages/driver_json.h"
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <stdexcept>
@@ -210,6 +211,7 @@ Workflow BuildWorkflow(const Json& from) {
     const std::string name = step.at("name");
     StepOptions options;
     Take(step, "depends_on", &options.depends_on);
+    Take(step, "files_from", &options.files_from);
     Take(step, "for_each", &options.for_each);
     Take(step, "input", &options.input);
     Take(step, "inputs", &options.inputs);
@@ -238,6 +240,7 @@ Json Show(double value) { return value; }
 Json Show(absl::Duration value) { return absl::ToDoubleSeconds(value); }
 Json Show(absl::Time value) { return ToJson(value); }
 Json Show(TaskId value) { return value.ToString(); }
+Json Show(const File& file) { return ToJson(file); }
 Json Show(const NewTask& task);
 Json Show(const TaskRetryPolicy& policy);
 Json Show(const QueuePause& pause);
@@ -451,6 +454,9 @@ NewTask ToNewTask(const Json& spec) {
   Take(spec, "headers", &options.headers);
   Take(spec, "tags", &options.tags);
   Take(spec, "worker_labels", &options.worker_labels);
+  for (const Json& source : spec.value("files", Json::array())) {
+    options.files[source.at("name").get<std::string>()] = ToFileSource(source);
+  }
   if (spec.contains("cache")) {
     const Json& given = spec.at("cache");
     CacheOptions& cache = options.cache.emplace();
@@ -461,6 +467,26 @@ NewTask ToNewTask(const Json& spec) {
   }
   if (spec.contains("workflow")) return BuildWorkflow(spec.at("workflow")).ToTask(task.queue, task.payload, options);
   return task;
+}
+
+FileSource ToFileSource(const Json& source) {
+  FileSource content = FileSource::Bytes(ToBytes(source, "data"));
+  if (source.contains("path")) content = FileSource::Path(source.at("path").get<std::string>());
+  if (source.contains("file")) {
+    Json file = File();
+    file.update(source.at("file"));
+    content = file.get<File>();
+  }
+  if (source.contains("reader")) {
+    // Short reads, as from a pipe.
+    content = FileSource::Reader(
+        [bytes = ToBytes(source, "reader"), position = size_t{0}](char* buffer, size_t size) mutable {
+          const size_t count = bytes.copy(buffer, std::min<size_t>(size, 10'000), position);
+          position += count;
+          return count;
+        });
+  }
+  return content.WithContentType(source.value("content_type", ""));
 }
 
 std::vector<NewTask> ToNewTasks(const Json& specs) {
@@ -663,6 +689,12 @@ Json ToJson(const EnqueueResult& result) {
   return json;
 }
 
+Json ToJson(const File& file) {
+  Json json = file;
+  if (file.size == 0) json.erase("size");
+  return json;
+}
+
 Json ToJson(const DeleteTaskResult& result) {
   return {{"deleted", result.deleted}, {"related", Show(result.related)}, {"warnings", Show(result.warnings)}};
 }
@@ -689,6 +721,8 @@ Json ToJson(const TaskInfo& task) {
   Put("group", task.group, &spec);
   if (!task.named_costs.empty()) spec["named_costs"] = task.named_costs;
   Put("parent", task.parent, &spec);
+  Put("files", task.input_files, &spec);
+  Put("files", task.files, &json);
   if (!task.unique_key.empty()) spec["unique_key"] = {{"key", task.unique_key}};
   json["spec"] = std::move(spec);
   json["priority"] = task.priority;
@@ -866,6 +900,7 @@ Json ToJson(const TaskContext& context, std::string_view payload) {
   Put("key", context.key(), &spec);
   Put("group", context.group(), &spec);
   Put("parent", context.parent(), &spec);
+  Put("files", context.files(), &spec);
   Json json = {{"task_id", context.id().ToString()},
                {"attempt", context.attempt()},
                {"max_attempts", context.max_attempts()},

@@ -17,6 +17,7 @@ using Json = nlohmann::json;
 
 // What is not there stays as it is. They throw for what is no request of the kit's.
 NewTask ToNewTask(const Json& spec);
+FileSource ToFileSource(const Json& source);
 std::vector<NewTask> ToNewTasks(const Json& specs);
 TaskChange ToTaskChange(const Json& change);
 TaskFilter ToTaskFilter(const Json& filter);
@@ -36,6 +37,7 @@ bool ToContent(const Json& from, const char* field, std::string* bytes, std::str
 
 Json ToJson(const absl::Status& error);
 Json ToJson(const EnqueueResult& result);
+Json ToJson(const File& file);
 Json ToJson(const DeleteTaskResult& result);
 Json ToJson(const FetchResult& fetched);
 Json ToJson(const SpoolStatus& status);

@@ -1,6 +1,9 @@
 #include "tests/languages/driver_steps.h"
 
+#include <map>
+
 #include "absl/time/clock.h"
+#include "common/mutex.h"
 #include "common/status.h"
 #include "tests/languages/driver_output.h"
 #include "worker/json_handler.h"
@@ -18,6 +21,7 @@ class StepScript {
       const absl::StatusOr<Json> value = Execute(step);
       const std::string caught = step.value("catch", "");
       if (value.ok()) {
+        if (value->is_object() && value->contains("file_id")) RememberFile(step, *value);
         values.push_back(*value);
       } else if (caught == "all") {
         values.push_back("caught");
@@ -33,9 +37,35 @@ class StepScript {
   }
 
  private:
+  void RememberFile(const Json& step, const Json& file) {
+    MutexLock lock(mu_);
+    files_[step.value("run", step.value("call", ""))] = file;
+  }
+  // Replaces the field `step` of a SOURCE with the file that this step has returned.
+  Json ResolveSource(Json source) {
+    MutexLock lock(mu_);
+    if (source.contains("step")) source["file"] = files_.at(source.at("step").get<std::string>());
+    return source;
+  }
+  NewTask ToChild(Json task) {
+    if (task.contains("files")) {
+      for (Json& source : task.at("files")) source = ResolveSource(source);
+    }
+    return ToNewTask(task);
+  }
+  absl::StatusOr<Json> RunAttach(const std::string& name, const Json& source) {
+    const auto attach = [&] {
+      emit_("step", name);
+      return context_.Attach(source.at("name").get<std::string>(), ToFileSource(source));
+    };
+    ASSIGN_OR_RETURN(const File file, context_.Step(name, attach));
+    return Json(file);
+  }
+
   absl::StatusOr<Json> Execute(const Json& step) {
+    if (step.contains("attach")) return RunAttach(step.value("run", ""), ResolveSource(step.at("attach")));
     if (step.contains("run")) return Run(step.value("run", ""), step);
-    if (step.contains("call")) return context_.Call<Json>(step.value("call", ""), ToNewTask(step.at("task")));
+    if (step.contains("call")) return context_.Call<Json>(step.value("call", ""), ToChild(step.at("task")));
     if (step.contains("map")) return Map(step.value("map", ""), step);
     if (step.contains("parallel")) return Parallel(step.at("parallel"));
     if (step.contains("patched")) {
@@ -79,7 +109,7 @@ class StepScript {
   absl::StatusOr<Json> Map(const std::string& name, const Json& step) {
     const bool listed = step.contains("items");
     const size_t count = listed ? step.at("items").size() : step.at("count").get<size_t>();
-    NewTask child = ToNewTask(step.at("task"));
+    NewTask child = ToChild(step.at("task"));
     child.options.content_type = "application/json";
     size_t index = 0;
     const auto next = [&]() -> std::optional<NewTask> {
@@ -113,6 +143,8 @@ class StepScript {
 
   TaskContext& context_;
   const StepEventSink& emit_;
+  Mutex mu_;
+  std::map<std::string, Json> files_ ABSL_GUARDED_BY(mu_);  // by the step that has returned them
 };
 
 }  // namespace
