@@ -55,8 +55,9 @@ inline bool HasSources(const v1::WorkflowStep& step) {
 }
 
 inline bool HasDependencies(const v1::WorkflowStep& step) {
-  return !step.depends_on().empty() ||
-         AnySource(step, [](std::string_view source) { return !source.starts_with('$'); });
+  const auto is_step = [](std::string_view source) { return !source.starts_with('$'); };
+  return !step.depends_on().empty() || AnySource(step, is_step) ||
+         std::any_of(step.files_from().begin(), step.files_from().end(), is_step);
 }
 
 inline bool ReadsInput(const v1::Workflow& workflow) {

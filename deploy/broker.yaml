@@ -256,8 +256,8 @@ retention:
 # Resource limits. Exceeding one returns RESOURCE_EXHAUSTED (or INVALID_ARGUMENT for a field) with
 # the name of the limit.
 limits:
-  # Maximum size of a task's payload. Store large data elsewhere and put a reference in the task. If
-  # you raise it, also raise limits.message.
+  # Maximum size of a task's payload. Pass large data in the task's files. If you raise it, also
+  # raise limits.message.
   # Valid: 1 B to 16 MiB.
   payload: 1 MiB
 
@@ -265,6 +265,11 @@ limits:
   # also raise limits.message.
   # Valid: 1 B to 16 MiB.
   result: 1 MiB
+
+  # Maximum size of an input or output file of a task. Files are stored, replicated and backed up
+  # like tasks.
+  # Valid: 1 B to 4 GiB.
+  file: 256 MiB
 
   # Stored bytes at which a queue without max_stored_bytes rejects enqueues; 0 means no limit. Set
   # it so that one queue cannot fill the disk.

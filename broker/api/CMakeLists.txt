@@ -64,6 +64,11 @@ penstock_library(penstock_api
     tasks/watch_task.cc
     tasks/where.cc
   UNIT
+    files/download.cc
+    files/file_calls.cc
+    files/upload.cc
+    files/validate.cc
+  UNIT
     outbound/admit.cc
     outbound/budget.cc
     outbound/budgeted_call.cc

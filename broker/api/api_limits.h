@@ -17,6 +17,7 @@ inline constexpr Span kDay = 24 * kHour;
 struct ApiLimits {
   size_t payload = 1 << 20;
   size_t result = 1 << 20;
+  size_t file = 256 << 20;
   size_t headers = 8 << 10;      // keys and values of one task together
   size_t error_text = 16 << 10;  // message and detail together; longer text is cut
   size_t log_line = 4 << 10;     // longer lines are cut

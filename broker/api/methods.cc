@@ -6,6 +6,7 @@
 
 #include "broker/api/broadcast/broadcast_calls.h"
 #include "broker/api/calls.h"
+#include "broker/api/files/file_calls.h"
 #include "broker/api/output/output_calls.h"
 #include "broker/api/own_call.h"
 #include "broker/api/uids/resolve.h"
@@ -42,7 +43,8 @@ absl::Span<const Method> Methods() {
     for (const std::vector<Method>& part :
          {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), StorageMethods(), ScheduleMethods(),
           ThrottleMethods(), BulkMethods(), AccessMethods(), ClusterMethods(), StatsMethods(), WorkflowMethods(),
-          PullMethods(), SourceMethods(), broadcast::BroadcastMethods(), output::OutputMethods()}) {
+          PullMethods(), SourceMethods(), broadcast::BroadcastMethods(), output::OutputMethods(),
+          files::FileMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     for (Method& method : all) method.task_id_fields = uids::TaskIdFieldsOf(method);

@@ -121,6 +121,7 @@ penstock_library(penstock_core
     flows/explain.cc
     flows/flows.cc
     flows/graph.cc
+    flows/graph_files.cc
     flows/graph_inputs.cc
     flows/graph_runner.cc
     flows/handler_steps.cc
@@ -178,6 +179,13 @@ penstock_library(penstock_core
     uids/cancellations.cc
     uids/retention.cc
     uids/uid_table.cc
+  UNIT
+    files/attachments.cc
+    files/catalog.cc
+    files/records.cc
+    files/recovery.cc
+    files/references.cc
+    files/task_files.cc
   UNIT
     output/collector.cc
     output/outcomes.cc

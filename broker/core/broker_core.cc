@@ -24,6 +24,7 @@
 #include "broker/core/dispatch/sessions.h"
 #include "broker/core/erasure/eraser.h"
 #include "broker/core/erasure/relations.h"
+#include "broker/core/files/task_files.h"
 #include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/compensation.h"
 #include "broker/core/flows/explain.h"
@@ -114,6 +115,7 @@ struct BrokerCore::Parts {
     lifecycle.set_workflows(&workflows);
     enqueuer.set_signals(&workflows);
     lifecycle.set_streams(&streams);
+    lifecycle.set_files(&task_files);
     sessions.set_find_callback_outcome(
         [this](const Lease& lease) { return flows::FindCallbackOutcome(workflows.env(), lease); });
     sessions.set_complete_with_follow_ups([this](Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
@@ -223,6 +225,7 @@ struct BrokerCore::Parts {
   lookup::Backfill key_backfill{context};
   erasure::Eraser eraser{workflows.env()};
   output::Streams streams{context, lifecycle, watchers, workflows.env().journals};
+  files::TaskFiles task_files{workflows.env()};
   cursors::CursorTable cursor_table{context};
   cursors::SourceTable source_table{context};
   uids::UidTable uid_table{context, lifecycle, enqueuer, watchers};
@@ -289,6 +292,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   RETURN_IF_ERROR(parts->workflows.Restore());
   RETURN_IF_ERROR(parts->eraser.Restore());
   RETURN_IF_ERROR(parts->streams.collector().Restore());
+  RETURN_IF_ERROR(parts->task_files.Restore());
   if (epoch == 0) epoch = NextEpoch(parts->applied.epoch, now.wall, options.numbers_begin);
   if (epoch <= parts->applied.epoch) {
     return absl::FailedPreconditionError(
@@ -351,6 +355,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   parts_->AdvanceTimers();
   if (!parts_->janitor.Tick()) parts_->more_work = true;
   if (parts_->streams.collector().next_due() <= context.now.wall) parts_->streams.collector().Tick();
+  if (parts_->task_files.next_due() <= context.now.wall) parts_->task_files.Tick();
   if (parts_->compaction_sweeper.next_due() <= context.now.wall) parts_->Sweep();
   if (parts_->eraser.next_due() <= context.now.wall) parts_->Erase();
   parts_->AdvanceWorkflows();
@@ -426,6 +431,12 @@ void BrokerCore::Parts::Apply(Command& command) {
             streams.Unfollow(unwatch.ticket);
             uid_table.Unwatch(unwatch.ticket);
           },
+          [&](files::UploadCommand& upload) { context.ReplyTo(upload.ticket, task_files.Upload(upload)); },
+          [&](files::AbortCommand& aborted) { context.ReplyTo(aborted.ticket, task_files.Abort(aborted)); },
+          [&](files::AttachCommand& attach) { context.ReplyTo(attach.ticket, task_files.Attach(attach)); },
+          [&](files::CheckLeaseCommand& check) {
+            context.ReplyTo(check.ticket, absl::Status(workflows.env().CheckLease(check.task, check.token).status()));
+          },
           [&](output::EmitCommand& emit) { context.ReplyTo(emit.ticket, streams.Emit(emit)); },
           [&](output::FollowCommand& follow) { context.ReplyTo(follow.ticket, Follow(follow)); },
           [&](CancelTaskCommand& cancel) { Cancel(cancel); },
@@ -481,6 +492,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](ApplyStepCommand& step) {
             workflows.Apply(step);
             streams.StepApplied(step.task);
+            task_files.StepApplied(step);
             throttles.meters().ledger().NoteStep(step);
             if (context.quotas.any()) PaceParent(step);
           },
@@ -647,7 +659,9 @@ void BrokerCore::Parts::ApplyToQueue(const QueueCommand& command) {
   const QueueId id = queue->id;
   const bool has_history = queue->counters.completed_total > 0;
   queue_admin.Apply(command);
-  if (context.state.FindQueue(id) == nullptr) eraser.QueueDeleted(id, has_history, command.related_queue_patterns);
+  if (context.state.FindQueue(id) != nullptr) return;
+  eraser.QueueDeleted(id, has_history, command.related_queue_patterns);
+  task_files.QueueDeleted();
 }
 
 void BrokerCore::Parts::Erase() {
@@ -661,7 +675,8 @@ void BrokerCore::Parts::Sweep() {
   output::Collector& collector = streams.collector();
   collector.Hurry();
   collector.Tick();
-  compaction_sweeper.Tick(eraser.IsBusy(compaction_sweeper.request_sequence()) || !collector.idle());
+  compaction_sweeper.Tick(eraser.IsBusy(compaction_sweeper.request_sequence()) || !collector.idle() ||
+                          task_files.next_due() <= context.now.wall);
 }
 
 absl::Status BrokerCore::Parts::TooManyWatchers() const {
@@ -828,7 +843,7 @@ CoreNow BrokerCore::next_deadline() const {
                 parts_->key_backfill.next_due(), parts_->schedules.next_due(), parts_->throttles.meters().next_wake(),
                 parts_->queue_admin.next_due(), parts_->workflows.next_due(), parts_->workflows.held_polls().next_due(),
                 parts_->eraser.next_due(), parts_->streams.collector().next_due(), parts_->pull_leases.next_deadline(),
-                parts_->timeouts.next_due()}),
+                parts_->timeouts.next_due(), parts_->task_files.next_due()}),
       std::min({parts_->sessions.next_deadline(), parts_->polls.next_deadline(),
                 parts_->lifecycle.dead_hooks().next_due()})};
 }

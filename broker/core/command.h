@@ -19,6 +19,7 @@
 #include "broker/core/costs/commands.h"
 #include "broker/core/cursors/commands.h"
 #include "broker/core/erasure/commands.h"
+#include "broker/core/files/commands.h"
 #include "broker/core/output/commands.h"
 #include "broker/core/pull/commands.h"
 #include "broker/core/result_cache/commands.h"
@@ -651,8 +652,9 @@ using Command = std::variant<
     FinishCallbackCommand, pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand,
     result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand,
     cursors::SourceCommand, compaction::StartCommand, compaction::BudgetCommand, erasure::EraseCommand,
-    output::EmitCommand, output::FollowCommand, RaiseWarningCommand, DismissWarningCommand, DeliveriesReleased,
-    SetReleaseCommand, costs::ReportCommand, uids::FindCommand, uids::UpdateCommand>;
+    output::EmitCommand, output::FollowCommand, files::UploadCommand, files::AbortCommand, files::AttachCommand,
+    files::CheckLeaseCommand, RaiseWarningCommand, DismissWarningCommand, DeliveriesReleased, SetReleaseCommand,
+    costs::ReportCommand, uids::FindCommand, uids::UpdateCommand>;
 
 }  // namespace penstock::broker
 

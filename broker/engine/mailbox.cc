@@ -41,7 +41,8 @@ Mailbox::Class Mailbox::ClassOf(const Command& command) {
       std::holds_alternative<pull::ReceiptsCommand>(command) || std::holds_alternative<DeliveriesReleased>(command)) {
     return kWorkers;
   }
-  return std::holds_alternative<EnqueueCommand>(command) ? kProducers : kOperators;
+  if (std::holds_alternative<EnqueueCommand>(command)) return kProducers;
+  return std::holds_alternative<files::UploadCommand>(command) ? kUploads : kOperators;
 }
 
 size_t Mailbox::EnqueueBytes() const {
@@ -72,7 +73,7 @@ absl::Status Mailbox::Check(Class of, size_t bytes, absl::Duration patience) con
     return absl::DeadlineExceededError("the call's deadline has passed; the call had no effect");
   }
   // Work on its way out of the broker comes before new work: completions must not wait behind a flood of enqueues.
-  const size_t more = of == kProducers ? 0 : of == kOperators ? 8 : 4;
+  const size_t more = of >= kProducers ? 0 : of == kOperators ? 8 : 4;
   const auto over = [&](size_t limit) { return more == 0 ? limit : limit + limit / more; };
   // Whatever else waits, a worker's renewal must get in: only workers' own commands count against it.
   const size_t count = of == kWorkers ? lanes_[kWorkers].items.size() : count_;
@@ -81,7 +82,7 @@ absl::Status Mailbox::Check(Class of, size_t bytes, absl::Duration patience) con
   if (count >= over(limits_.commands) || their_turn) {
     return Refusal("limits.mailbox_commands", static_cast<double>(bytes_) / 2);
   }
-  const size_t room = of == kProducers ? EnqueueBytes() : limits_.bytes;
+  const size_t room = of >= kProducers ? EnqueueBytes() : limits_.bytes;
   // Below half there is room for anything, as WhenRoom says.
   if (bytes_ >= room / 2 && bytes_ + bytes > over(room)) {
     return Refusal(room < limits_.bytes ? "limits.mailbox_wait" : "limits.mailbox",

@@ -72,7 +72,7 @@ class Mailbox {
 
  private:
   // Who goes first.
-  enum Class : size_t { kWorkers, kOperators, kProducers, kClasses };
+  enum Class : size_t { kWorkers, kOperators, kProducers, kUploads, kClasses };
   struct Item {
     Command command;
     size_t bytes;

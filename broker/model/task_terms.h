@@ -30,6 +30,7 @@ struct TaskTerms {
   uint8_t depth = 0;                     // the number of its ancestors
   bool follows_retention = false;        // life_timeout is the queue's message_retention, and changes with it
   bool cached = false;                   // its spec has a cache policy with an effective key
+  bool has_files = false;                // its spec names files (files::HasFiles)
   flows::ParentLink parent = {};
 
   // Of what has them, among others: x.terms() = y copies these alone.
@@ -61,10 +62,11 @@ void VisitTerms(Visit visit, Terms&... terms) {
   visit(18, terms.parent.index...);
   visit(19, terms.follows_retention...);
   visit(20, terms.cached...);
+  visit(21, terms.has_files...);
 }
 // A field that was added to either does not fit here any more: it needs a line above.
 inline void CountFields(const TaskTerms& terms) {
-  [[maybe_unused]] const auto& [a, b, c, d, e, f, g, h, i, depth, follows_retention, cached, parent] = terms;
+  [[maybe_unused]] const auto& [a, b, c, d, e, f, g, h, i, depth, follows_retention, cached, has_files, parent] = terms;
   [[maybe_unused]] const auto& [j, k, l, m, n, o] = terms.retry;
 }
 

@@ -243,9 +243,11 @@ void DeclareLimits(BrokerOptions* o, OptionSet* set) {
     set->Integer({"limits." + name, std::move(what), std::move(why)}, value, min, max);
   };
   size("payload", &o->api.payload, 1, 16 * kMiB, "Maximum size of a task's payload.",
-       "Store large data elsewhere and put a reference in the task. If you raise it, also raise limits.message.");
+       "Pass large data in the task's files. If you raise it, also raise limits.message.");
   size("result", &o->api.result, 1, 16 * kMiB, "Maximum size of a task's result.",
        "Results are stored for the retention period. If you raise it, also raise limits.message.");
+  size("file", &o->api.file, 1, 4096 * kMiB, "Maximum size of an input or output file of a task.",
+       "Files are stored, replicated and backed up like tasks.");
   size("stored_bytes_per_queue", &o->core.max_stored_bytes, 0, kMiB << 30,
        "Stored bytes at which a queue without max_stored_bytes rejects enqueues; 0 means no limit.",
        "Set it so that one queue cannot fill the disk.");

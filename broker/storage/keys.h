@@ -97,6 +97,23 @@ class Keys {
   std::string BucketBytes(uint32_t bucket, QueueId queue) const { return Make('Y', bucket, queue.value()); }
   std::string Segment(LaneId lane, uint64_t segment) const { return Make('S', lane.value(), segment); }
 
+  // Of kIndex; see core/files/records.h.
+  std::string FileExpiry(Time time, std::string_view id) const { return Make('e', time).append(id); }
+  std::string File(std::string_view id) const { return First('f').append(id); }
+  std::string FileGarbage(TaskId task, char kind) const { return Make('g', task.value(), kind); }
+  std::string FileReferences(TaskId task) const { return Make('h', task.value()); }
+  std::string FileReference(TaskId task, char kind, std::string_view suffix) const {
+    return Make('h', task.value(), kind).append(suffix);
+  }
+
+  // Of kFiles.
+  std::string FileChunk(std::string_view id, uint32_t index) const {
+    std::string key(1, static_cast<char>(partition_));
+    key += id;
+    PutBig32(&key, index);
+    return key;
+  }
+
   // Of kHistory.
   std::string History(uint32_t bucket, uint64_t sequence) const { return Make(bucket, sequence); }
 

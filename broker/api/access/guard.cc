@@ -15,6 +15,7 @@
 #include "broker/api/router.h"
 #include "broker/api/uids/resolve.h"
 #include "common/logging.h"
+#include "common/protobuf_compat.h"
 #include "common/status.h"
 
 namespace penstock::broker {
@@ -154,7 +155,8 @@ class GuardedCall final : public Call {
   void End(const absl::Status& status) override {
     if (status.ok() && admission_.as_producer) {
       // The task may have been moved or replaced during the wait.
-      const std::string& queue = QueueOfOutcome(static_cast<const v1::WaitTaskResponse&>(response_).task());
+      const auto* wait = MessageAs<v1::WaitTaskResponse>(&response_);
+      const std::string queue = wait == nullptr ? std::string() : QueueOfOutcome(wait->task());
       return admission_.CheckProducer(queue.empty() ? admission_.queue() : queue,
                                       [this](const absl::Status& allowed) { Respond(allowed); });
     }

@@ -6,6 +6,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "common/protobuf_compat.h"
+#include "penstock/v1/file_service.pb.h"
 #include "penstock/v1/output_service.pb.h"
 #include "penstock/v1/task.pb.h"
 #include "penstock/v1/task_service.pb.h"
@@ -21,6 +22,7 @@ void WithholdSpec(absl::FunctionRef<bool(const std::string& queue)> allowed, boo
   if (!visible) {
     spec->clear_payload();
     spec->clear_headers();
+    spec->clear_files();
     if (spec->has_signal()) spec->mutable_signal()->clear_data();
     if (spec->has_cache()) spec->mutable_cache()->clear_effective_key();  // may be a hash of the payload
   }
@@ -43,6 +45,7 @@ void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> al
   if (auto* task = MessageAs<v1::Task>(message); task != nullptr && !allowed(task->spec().queue())) {
     task->clear_result();
     task->clear_checkpoint();
+    task->clear_files();
     task->set_withheld(true);
   } else if (auto* spec = MessageAs<v1::TaskSpec>(message)) {
     return WithholdSpec(allowed, allowed(spec->queue()), spec);
@@ -114,6 +117,15 @@ absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, Message*
 
 void WithholdAllPayloads(Message* message) {
   if (auto* signal = MessageAs<v1::SignalTaskRequest>(message)) signal->clear_value();
+  // Whoever knows the ID of a file can read it.
+  if (auto* upload = MessageAs<v1::UploadFileRequest>(message)) {
+    upload->clear_data();
+    upload->clear_file_id();
+    upload->clear_sha256();
+  }
+  if (auto* aborted = MessageAs<v1::AbortUploadRequest>(message)) aborted->clear_file_id();
+  if (auto* attach = MessageAs<v1::AttachFileRequest>(message)) attach->clear_file();
+  if (auto* read = MessageAs<v1::ReadFileRequest>(message)) read->clear_file_id();
   WithholdPayloadsUnless([](const std::string&) { return false; }, message);
 }
 

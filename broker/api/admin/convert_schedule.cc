@@ -99,6 +99,9 @@ absl::StatusOr<ScheduledTask> ToScheduledTask(const FieldPath& at, const v1::Tas
     return BadField(FieldPath(at, "cache"), "must be omitted: every tick of a schedule runs its task");
   ASSIGN_OR_RETURN(const Sized<EnqueueCommand> sized, ToTasks(at, spec, limits, now));
   const NewTask& checked = sized.command.tasks.front();
+  if (checked.has_files) {
+    return BadField(FieldPath(at, "files"), "must be omitted, also in steps: a schedule cannot hold files");
+  }
   ScheduledTask task;
   task.terms() = checked;
   task.queue = checked.queue;

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/api/files/validate.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/core/result_cache/variants.h"
 #include "common/coding.h"
@@ -26,6 +27,7 @@ std::string KeyWithoutHeaders(const v1::TaskSpec& spec) {
   PutBytes(&input, workflows::CanonicalBytes(spec.workflow()));
   PutBytes(&input, spec.group());
   PutBytes(&input, spec.payload());
+  if (!spec.files().empty()) PutBytes(&input, files::Fingerprint(spec));
   return HexSha256(input).substr(0, kKeyHashLength);
 }
 

@@ -6,12 +6,14 @@
 
 #include "broker/api/costs/convert.h"
 #include "broker/api/fields.h"
+#include "broker/api/files/validate.h"
 #include "broker/api/result_cache/convert.h"
 #include "broker/api/wire_writer.h"
 #include "broker/api/workflows/enqueued_signals.h"
 #include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/api/workflows/validate.h"
+#include "broker/core/files/specs.h"
 #include "broker/core/flows/graph.h"
 #include "broker/model/labels.h"
 #include "broker/model/reserved_headers.h"
@@ -38,6 +40,12 @@ RequestId FrameId(std::string_view producer_id, uint64_t frame_number) {
 absl::Status CheckLimit(const FieldPath& field, std::string_view bytes, size_t size_max, std::string_view limit) {
   if (bytes.size() <= size_max) return absl::OkStatus();
   return BadField(field, fmt::format("must be at most {} bytes ({}), got {}", size_max, limit, bytes.size()));
+}
+
+absl::Status PayloadTooLarge(const FieldPath& task, size_t size, const ApiLimits& limits) {
+  return BadField(FieldPath(task, "payload"),
+                  fmt::format("must be at most {} bytes (limits.payload), got {}; pass large data in the task's files",
+                              limits.payload, size));
 }
 
 absl::Status CheckHeaders(const FieldPath& field, const v1::TaskSpec& spec, const ApiLimits& limits) {
@@ -170,6 +178,8 @@ absl::Status ConvertOptions(const FieldPath& at, const v1::TaskSpec& spec, const
   RETURN_IF_ERROR(ReadSpan(FieldPath(at, "result_retention"), spec.has_result_retention(), spec.result_retention(), 0,
                            limits.postpone_max, &task->result_retention));
   if (spec.has_keep_input()) task->keep_input = spec.keep_input();
+  if (!spec.files().empty()) RETURN_IF_ERROR(files::CheckFiles(at, spec));
+  task->has_files = files::HasFiles(spec);
   RETURN_IF_ERROR(CheckCount(FieldPath(at, "tags"), static_cast<size_t>(spec.tags_size()), limits.tags));
   for (int i = 0; i < spec.tags_size(); ++i) {
     RETURN_IF_ERROR(CheckSize(FieldPath(at, "tags", i), spec.tags(i), 1, limits.tag));
@@ -223,6 +233,7 @@ class ContentHash {
       type_ = spec.has_workflow() ? Hash(workflows::CanonicalBytes(spec.workflow())) : Hash(spec.type());
     }
     for (uint64_t part : {queue_, type_, Hash(spec.unique_key().key()), Hash(spec.payload())}) Mix(part);
+    if (!spec.files().empty()) Mix(Hash(files::Fingerprint(spec)));
     if (!spec.key().empty()) Mix(Hash(spec.key()));
     if (!spec.group().empty()) Mix(Hash(spec.group()));
     if (!spec.worker_labels().empty()) Mix(Hash(LabelText(spec.worker_labels())));
@@ -263,7 +274,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
       tasks[i].type = flows::TypeOf(spec);
       size += spec.queue().size() + tasks[i].type.size();
     }
-    RETURN_IF_ERROR(CheckLimit(FieldPath(at, "payload"), spec.payload(), limits.payload, "limits.payload"));
+    if (spec.payload().size() > limits.payload) return PayloadTooLarge(at, spec.payload().size(), limits);
     const size_t spec_size = spec.ByteSizeLong();
     size += spec_size;
     if (spec_size == PlainSize(spec)) continue;
@@ -393,7 +404,7 @@ void AllowStoredHeaders(const v1::TaskSpec& stored, ApiLimits* limits) {
 absl::Status CheckTaskOptions(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits, Time now) {
   if (spec.has_parent()) return RejectParent(at);
   if (spec.has_signal()) return workflows::RejectSignal(at);
-  RETURN_IF_ERROR(CheckLimit(FieldPath(at, "payload"), spec.payload(), limits.payload, "limits.payload"));
+  if (spec.payload().size() > limits.payload) return PayloadTooLarge(at, spec.payload().size(), limits);
   NewTask unused;
   return ConvertOptions(at, spec, limits, now, &unused);
 }

@@ -7,6 +7,7 @@
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/api/workflows/task_overview.h"
+#include "broker/core/files/records.h"
 #include "broker/core/output/read.h"
 #include "broker/model/labels.h"
 #include "broker/model/precedence.h"
@@ -133,6 +134,11 @@ absl::StatusOr<bool> TaskReader::FillFromRecord(TaskId task, const TaskParts& pa
                      GetRecord<records::ResultRecord>(*store_, Family::kTasks, keys_.Result(task)));
     *out->mutable_result() = std::move(*result.mutable_result());
     out->set_result_content_type(result.content_type());
+  }
+  if ((parts.result || parts.files) && read->has_files() && out->state() == v1::TASK_STATE_COMPLETED) {
+    ASSIGN_OR_RETURN(const auto outputs,
+                     files::ListReferences(*store_, keys_.FileReference(task, files::kOutputKind, "")));
+    for (const files::StoredReference& file : outputs) *out->add_files() = files::ToTaskFile(file.record);
   }
   return true;
 }
@@ -277,6 +283,7 @@ absl::Status TaskReader::FillSpec(std::string_view spec, const TaskParts& parts,
   }
   if (!parts.payload) {
     out->mutable_spec()->clear_payload();
+    if (!parts.result && !parts.files) out->mutable_spec()->clear_files();
     workflows::ClearStepPayloads(out->mutable_spec());
   }
   workflows::ShowType(out->mutable_spec());

@@ -32,6 +32,7 @@ struct TaskParts {
   bool attempts = false;
   bool result = false;
   AsFailed as_failed = AsFailed::kNo;
+  bool files = false;  // the lists of inputs and outputs, which `result` includes
 };
 inline constexpr TaskParts kOutcomeParts = {.attempts = true, .result = true, .as_failed = AsFailed::kAlways};
 

@@ -30,7 +30,7 @@ const std::vector<std::string_view>& Changeable() {
     for (int i = 0; i < spec.field_count(); ++i) {
       const std::string_view name = spec.field(i)->name();
       if (name != "type" && name != "unique_key" && name != "key" && name != "workflow" && name != "parent" &&
-          name != "cache" && name != "signal")
+          name != "cache" && name != "signal" && name != "files")
         all->push_back(name);
     }
     return all;
@@ -172,6 +172,9 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
   }
   if (request.spec().has_signal()) {
     return BadField(FieldPath(FieldPath("spec"), "signal"), "is only for an enqueue; use SignalTask");
+  }
+  if (!request.spec().files().empty()) {
+    return BadField(FieldPath(FieldPath("spec"), "files"), "cannot be changed; enqueue a new task instead");
   }
   if (request.spec().has_cache()) {
     return BadField(FieldPath(FieldPath("spec"), "cache"),

@@ -143,7 +143,11 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
   switch (from->outcome_case()) {
     case v1::TaskOutcome::kCompleted: {
       const FieldPath at("completed");
-      RETURN_IF_ERROR(CheckSize(FieldPath(at, "result"), from->completed().result(), 0, limits.result));
+      if (const size_t size = from->completed().result().size(); size > limits.result) {
+        return BadField(
+            FieldPath(at, "result"),
+            fmt::format("must be at most {} bytes, got {}; attach large data as a file", limits.result, size));
+      }
       RETURN_IF_ERROR(
           CheckSize(FieldPath(at, "content_type"), from->completed().content_type(), 0, limits.content_type));
       outcome->kind = OutcomeKind::kCompleted;

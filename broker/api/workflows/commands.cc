@@ -46,6 +46,10 @@ absl::Status CheckRun(const v1::ApplyStepRequest::Run& run, const ApiLimits& lim
   const FieldPath at("run");
   // The state of an error is not the application's result, and must fit even if that limit is low.
   const size_t result_bytes = std::max<size_t>(limits.result, run.has_error() ? ApiLimits().result : 0);
+  if (const size_t size = run.result().data().size(); size > result_bytes) {
+    return BadField(FieldPath(at, "result.data"),
+                    fmt::format("must be at most {} bytes, got {}; attach large data as a file", result_bytes, size));
+  }
   RETURN_IF_ERROR(CheckValue(FieldPath(at, "result"), run.result(), result_bytes, limits));
   RETURN_IF_ERROR(ToRetryPolicyChange(FieldPath(at, "retry_policy"), run.retry_policy(), limits).status());
   RETURN_IF_ERROR(CheckNumber(FieldPath(at, "attempt"), run.attempt(), 0, kAttemptsMax));

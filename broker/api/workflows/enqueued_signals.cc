@@ -22,6 +22,9 @@ absl::Status CheckEnqueuedSignal(const FieldPath& at, const v1::TaskSpec& spec, 
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "data"), signal.data(), 0, flows::kMaxSignalBytes));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "content_type"), signal.content_type(), 0, limits.content_type));
   if (spec.has_cache()) return BadField(at, "cannot be combined with cache; omit one of them");
+  if (task.has_files && !task.unique_key.empty()) {
+    return BadField(at, "cannot be combined with both files and unique_key; send the signal with SignalTask");
+  }
   if (task.unique_window != 0 || task.unique_waiting || task.unique_conflict != UniqueConflict::kKeep) {
     return BadField(at, "cannot be combined with a unique key's window, scope or conflict policy; set only the key");
   }

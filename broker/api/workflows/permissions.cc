@@ -43,6 +43,7 @@ void ClaimSteps(const v1::Workflow& workflow, std::string_view queue, bool input
     bool has_results = claim_source(step.input(), target);
     has_results |= claim_source(step.for_each(), target);
     for (const auto& input : step.inputs()) has_results |= claim_source(input.second, target);
+    for (const std::string& source : step.files_from()) has_results |= claim_source(source, target);
     if (step.task().has_workflow()) ClaimSteps(step.task().workflow(), target, has_results, claim);
   }
 }

@@ -3,8 +3,11 @@
 
 // Converts between the stored spec of a graph and the form that reads return. Other specs are left unchanged.
 
+#include <algorithm>
+#include <optional>
 #include <string>
 
+#include "broker/core/files/specs.h"
 #include "google/protobuf/io/coded_stream.h"
 #include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 #include "penstock/v1/task.pb.h"
@@ -25,18 +28,32 @@ inline void ClearStepPayloads(v1::TaskSpec* spec) {
   for (v1::WorkflowStep& step : *spec->mutable_workflow()->mutable_steps()) {
     if (!step.has_task()) continue;
     step.mutable_task()->clear_payload();
+    step.mutable_task()->clear_files();
     ClearStepPayloads(step.mutable_task());
   }
 }
 
-// Sorts map entries, so that equal graphs have equal bytes.
+inline void ClearFileIds(v1::Workflow* workflow) {
+  for (v1::WorkflowStep& step : *workflow->mutable_steps()) {
+    if (!files::HasFiles(step.task())) continue;
+    for (v1::TaskFile& file : *step.mutable_task()->mutable_files()) file.clear_file_id();
+    if (step.task().has_workflow()) ClearFileIds(step.mutable_task()->mutable_workflow());
+  }
+}
+
+// Sorts map entries and omits the IDs of files, so that equal graphs have equal bytes.
 inline std::string CanonicalBytes(const v1::Workflow& workflow) {
+  const auto has_files = [](const v1::WorkflowStep& step) { return files::HasFiles(step.task()); };
+  std::optional<v1::Workflow> without_ids;
+  if (std::any_of(workflow.steps().begin(), workflow.steps().end(), has_files)) {
+    ClearFileIds(&without_ids.emplace(workflow));
+  }
   std::string bytes;
   {
     google::protobuf::io::StringOutputStream stream(&bytes);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
-    workflow.SerializeToCodedStream(&coded);
+    (without_ids ? *without_ids : workflow).SerializeToCodedStream(&coded);
   }
   return bytes;
 }

@@ -22,6 +22,10 @@ absl::Status CheckReferences(const FieldPath& at, const v1::WorkflowStep& step) 
   for (int i = 0; i < step.depends_on_size(); ++i) {
     RETURN_IF_ERROR(CheckSize(FieldPath(at, "depends_on", i), step.depends_on(i), 1, kMaxNameBytes));
   }
+  RETURN_IF_ERROR(CheckCount(FieldPath(at, "files_from"), step.files_from_size(), flows::kMaxSteps));
+  for (int i = 0; i < step.files_from_size(); ++i) {
+    RETURN_IF_ERROR(CheckSize(FieldPath(at, "files_from", i), step.files_from(i), 1, kMaxNameBytes));
+  }
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "input"), step.input(), 0, kMaxNameBytes));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "for_each"), step.for_each(), 0, kMaxNameBytes));
   const FieldPath inputs(at, "inputs");

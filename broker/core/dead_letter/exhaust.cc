@@ -191,10 +191,12 @@ absl::Status Lifecycle::InheritHold(const StoredTask& task, TaskId dead_letter, 
   return absl::OkStatus();
 }
 
-absl::Status Lifecycle::InheritCheckpoint(const StoredTask& task, const TaskCheckpoint& checkpoint, bool has_output) {
+absl::Status Lifecycle::InheritCheckpoint(const StoredTask& task, const TaskCheckpoint& checkpoint,
+                                          const records::TaskRecord& original) {
   ASSIGN_OR_RETURN(records::TaskRecord record, NewRecordWithTimer(task));
   record.set_has_checkpoint(true);
-  record.set_has_output(has_output);
+  record.set_has_output(original.has_output());
+  if (original.has_files()) *record.mutable_files() = original.files();
   PutCheckpoint(task.id, checkpoint.data, checkpoint.follow_ups);
   PutRecord(task.id, record);
   return absl::OkStatus();

@@ -7,6 +7,7 @@
 #include "broker/core/dead_letter/overview.h"
 #include "broker/core/dead_letter/relocate.h"
 #include "broker/core/erasure/relations.h"
+#include "broker/core/files/task_files.h"
 #include "broker/core/flows/successor.h"
 #include "broker/core/output/streams.h"
 #include "broker/model/labels.h"
@@ -147,6 +148,8 @@ absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vecto
   if (checkpoint && task.record->has_output()) {
     ASSIGN_OR_RETURN(stream, output::ReadHead(context_.commit, context_.keys, task.id));
   }
+  std::vector<files::StoredReference> attached;
+  if (checkpoint && task.record->has_files()) attached = lifecycle_.files().attachments().List(task.id);
   flows::UnreadSignals signals;
   if (task.record && task.record->has_journal()) {
     ASSIGN_OR_RETURN(signals, flows::CopySignals(env_, task.id));
@@ -161,7 +164,8 @@ absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vecto
   if (checkpoint) {
     env_.enqueuer.CloseBlock();
     ASSIGN_OR_RETURN(const Lifecycle::StoredTask copy, lifecycle_.Load(id));
-    RETURN_IF_ERROR(lifecycle_.InheritCheckpoint(copy, *checkpoint, stream.has_value()));
+    RETURN_IF_ERROR(lifecycle_.InheritCheckpoint(copy, *checkpoint, *task.record));
+    lifecycle_.files().attachments().Inherit(id, attached);
     if (stream) lifecycle_.streams().Inherit(id, *std::move(stream));
   }
   if (blocks) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <initializer_list>
 
+#include "broker/core/files/specs.h"
 #include "broker/core/flows/env.h"
 #include "broker/model/labels.h"
 #include "broker/model/reserved_headers.h"
@@ -54,6 +55,7 @@ NewTask OptionsOf(const v1::TaskSpec& spec, Span clock_offset) {
   if (spec.has_result_retention()) task.result_retention = ToSpan(spec.result_retention());
   if (spec.has_cost()) task.cost = static_cast<uint16_t>(spec.cost());
   if (spec.has_keep_input()) task.keep_input = spec.keep_input();
+  task.has_files = files::HasFiles(spec);
   task.key = spec.key();
   task.check_headers = HasReservedHeader(spec.headers());
   return task;

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "broker/core/erasure/relations.h"
+#include "broker/core/files/task_files.h"
 #include "broker/core/flows/compensation.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/key_deadlock.h"
@@ -74,7 +75,8 @@ void NoteChildQueue(const Flow& flow, const std::string& queue, StepRecord* step
 // Fails the step if there is none.
 std::optional<Place> PlaceChild(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec, const NewTask& task) {
   env.Spend(1, task.spec.size());
-  const absl::Status valid = CheckChild(env, *flow, spec);
+  absl::Status valid = CheckChild(env, *flow, spec);
+  if (task.has_files) valid.Update(env.lifecycle.files().CheckInputs(spec));
   absl::StatusOr<Place> place = valid.ok() ? env.enqueuer.FindPlace(task) : valid;
   if (place.ok()) place->SetPrecedence(ChildPrecedence(*flow->definition, *step));
   CoreState& state = env.context.state;

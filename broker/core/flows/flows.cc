@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "broker/core/files/task_files.h"
 #include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/children.h"
 #include "broker/core/flows/cleanup.h"
@@ -123,6 +124,10 @@ bool Flows::Check(TaskId task, const absl::Status& status) {
 void Flows::ChildEnded(TaskId child, const ParentLink& parent, const ChildEnd& end) {
   const TaskId task(parent.task);
   const auto flow = env_.journals.Load(task);
+  if (const StepRecord* step = flow.ok() && end.has_files ? (*flow)->FindStep(parent.step) : nullptr;
+      step != nullptr && IsRunning(*step)) {
+    env_.lifecycle.files().AdoptOutputs(child, parent);
+  }
   Check(task, flow.ok() ? CountChild(env_, *flow, child, parent, end) : flow.status());
   const StepRecord* step = flow.ok() ? (*flow)->FindStep(parent.step) : nullptr;
   if (step != nullptr && PassedProgressMark(*step)) progressed_.insert(task);

@@ -59,6 +59,7 @@ absl::Status CheckCombination(const v1::WorkflowStep& step, const StepPath& at) 
     return at.Error("max_failures", "applies only to for_each; use allow_failure for a single task");
   }
   if (step.has_task()) return CheckInputFields(step, at);
+  if (!step.files_from().empty()) return at.Error("files_from", "applies only to a task");
   if (!step.input().empty()) return at.Error("input", "applies only to a task");
   if (!step.inputs().empty()) return at.Error("inputs", "applies only to a task");
   if (!step.for_each().empty()) return at.Error("for_each", "applies only to a task");
@@ -96,6 +97,12 @@ absl::StatusOr<std::vector<int>> FindDependencies(const Graph& graph, const v1::
   for (int i = 0; i < step.depends_on_size(); ++i) {
     if (add(step.depends_on(i))) continue;
     return at.Error(fmt::format("depends_on[{}]", i), fmt::format("unknown step '{}'", Abbreviate(step.depends_on(i))));
+  }
+  for (int i = 0; i < step.files_from_size(); ++i) {
+    if (step.files_from(i) == kInputSource || add(step.files_from(i))) continue;
+    return at.Error(
+        fmt::format("files_from[{}]", i),
+        fmt::format("unknown step '{}'; expected the name of a step or $input", Abbreviate(step.files_from(i))));
   }
   if (!step.input().empty()) RETURN_IF_ERROR(add_source("input", step.input()));
   if (!step.for_each().empty()) RETURN_IF_ERROR(add_source("for_each", step.for_each()));

@@ -4,6 +4,7 @@
 #include <map>
 #include <utility>
 
+#include "broker/core/flows/graph_files.h"
 #include "broker/core/flows/input_fields.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/views.h"
@@ -27,7 +28,7 @@ absl::Status UnavailableSource(std::string_view what, std::string_view task_id) 
 
 absl::Status TooLarge(std::string_view what, size_t max_bytes) {
   return absl::InvalidArgumentError(fmt::format(
-      "{} exceeds the limit of {} bytes; store large data elsewhere and pass a reference", what, max_bytes));
+      "{} exceeds the limit of {} bytes; attach large data as a file, and pass it with files_from", what, max_bytes));
 }
 
 absl::Status JoinPage(Env& env, const Flow& flow, const StepRecord& map, Join* join) {
@@ -163,8 +164,11 @@ absl::StatusOr<v1::StepValue> ReadOutput(Env& env, const Flow& flow, const std::
 }
 
 absl::Status StepInput::Read(Env& env, const Flow& flow) {
-  if (node_.input().empty() && node_.inputs().empty() && node_.for_each().empty()) return absl::OkStatus();
+  const bool has_sources = workflow_sources::HasSources(node_);
+  if (!has_sources && node_.files_from().empty()) return absl::OkStatus();
   spec_ = node_.task();
+  if (!node_.files_from().empty()) RETURN_IF_ERROR(AddFilesFrom(env, flow, node_, &spec_));
+  if (!has_sources) return absl::OkStatus();
   std::string content_type(kJsonType);
   if (!node_.inputs().empty()) {
     std::string object = spec_.payload().empty() ? "{}" : spec_.payload().substr(spec_.payload().find('{'));
@@ -207,7 +211,7 @@ absl::Status StepInput::Read(Env& env, const Flow& flow) {
 }
 
 absl::StatusOr<const v1::TaskSpec*> StepInput::Task(std::string_view item) {
-  if (pieces_.empty()) return &node_.task();
+  if (pieces_.empty()) return node_.files_from().empty() ? &node_.task() : &spec_;
   std::string& payload = *spec_.mutable_payload();
   payload = pieces_.front();
   for (size_t i = 1; i < pieces_.size() && payload.size() <= max_bytes_; ++i) payload.append(item).append(pieces_[i]);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "broker/core/flows/children.h"
+#include "broker/core/flows/graph_files.h"
 #include "broker/core/flows/graph_inputs.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/signals.h"
@@ -207,13 +208,17 @@ absl::Status FinishGraph(Env& env, const Flow& flow, const StoredTask& task) {
     return fail(DeadReason::kChildFailed, "child failed", fmt::format("step {} was cancelled", step.name()));
   }
   absl::StatusOr<v1::StepValue> output = v1::StepValue();
+  absl::StatusOr<bool> has_files = false;
   if (const int number = flow.definition->graph->output; number >= 0) {
     output = ReadOutput(env, flow, flow.journal.steps(number).name());
+    if (output.ok()) has_files = PublishFilesOf(env, flow, flow.journal.steps(number).name());
   }
+  if (!has_files.ok()) output = has_files.status();
   if (!output.ok()) return fail(DeadReason::kRejected, "invalid output", ToStd(output.status().message()));
-  return env.lifecycle.EndBlocked(
-      task,
-      {.result = output->data(), .content_type = output->content_type(), .start_time = flow.journal.start_time()});
+  return env.lifecycle.EndBlocked(task, {.result = output->data(),
+                                         .content_type = output->content_type(),
+                                         .start_time = flow.journal.start_time(),
+                                         .has_files = *has_files});
 }
 
 }  // namespace penstock::broker::flows

@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "absl/container/flat_hash_set.h"
+#include "broker/core/files/task_files.h"
 #include "broker/core/flows/children.h"
 #include "broker/core/flows/deferred.h"
 #include "broker/core/flows/history.h"
@@ -77,6 +78,7 @@ absl::Status CheckRequest(Env& env, Flow* flow, const StepRecord* step, const St
         fmt::format("a task can have at most {} steps; use a fan-out, or continue in a follow-up task", kMaxSteps));
   }
   if (request.has_call()) return CheckChild(env, *flow, request.call());
+  if (request.has_deferred() && step == nullptr) RETURN_IF_ERROR(env.lifecycle.files().CheckInputs(request.deferred()));
   if (request.has_deferred()) return CheckChild(env, *flow, request.deferred());
   if (!request.has_map()) return absl::OkStatus();
   for (const v1::TaskSpec& spec : request.map().tasks()) RETURN_IF_ERROR(CheckChild(env, *flow, spec));

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "broker/core/files/recovery.h"
 #include "broker/core/lookup/backfill.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/recovery.h"
@@ -73,6 +74,7 @@ class Audit : public AuditReader {
     AuditFeatureRecords(*this);
     CheckWorkflows();
     output::AuditStreams(context_, records_, &report_);
+    CheckFiles();
     CompareQueues();
     ComparePinned();
     CompareStoredBytes();
@@ -609,6 +611,23 @@ class Audit : public AuditReader {
                     (dead && context_.state.FindQueue(QueueId(record->queue_id())) == nullptr)};
     }
     flows::AuditJournals(context_, std::move(workflows_), &report_);
+  }
+
+  void CheckFiles() {
+    files::Census census{records_};
+    for (const auto& [task, place] : places_) {
+      if (place.kind == Place::kFinished) {
+        if (RecordOf(task)->has_files()) census.specs[task] = RecordOf(task)->input();
+        continue;
+      }
+      const auto block = blocks_.find(BlockId(task.block()));
+      if (block == blocks_.end() || task.slot() >= block->second->slot_count()) continue;
+      if (!ExtrasOf(task, *block->second).has_files) continue;
+      const ChangedTask* changed = ChangeOf(task);
+      census.specs[task] =
+          changed != nullptr ? std::string_view(changed->record.spec()) : block->second->spec(task.slot());
+    }
+    files::AuditFiles(*this, census, &stored_bytes_);
   }
 
   void CompareStoredBytes() {

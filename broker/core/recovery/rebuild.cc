@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "broker/core/erasure/backlog.h"
+#include "broker/core/files/recovery.h"
 #include "broker/core/output/recovery.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/recovery/deduplication_repair.h"
@@ -105,6 +106,7 @@ class Rebuilder {
     for (const TaskId task : streams_) {
       RETURN_IF_ERROR(output::RepairStream(known_, new_, task, [this] { return copier_.FlushIfFull(); }));
     }
+    RETURN_IF_ERROR(files_.Finish());
     RETURN_IF_ERROR(deduplication_.Save());
     RETURN_IF_ERROR(SaveProducers());
     RETURN_IF_ERROR(KeepQueuesOfHistory());
@@ -419,6 +421,9 @@ class Rebuilder {
     const bool ended = facts.state() == State::kCompleted || facts.state() == State::kCancelled;
     if (facts.changed != nullptr && !ended) new_.Put(Family::kTasks, keys_.Spec(facts.id), facts.changed->record);
     if (!ended) deduplication_.NoteRecord(facts.id);
+    if (ended ? facts.record->has_files() : facts.extras().has_files) {
+      files_.NoteInputs(facts.id, ended ? std::string_view(facts.record->input()) : facts.spec());
+    }
     for (const uint32_t source : facts.record->blocked_queue_ids()) {
       const LaneKey key = LaneKey::Fifo(QueueId(source), facts.record->lane_name());
       const Lane* known = known_.state.FindLane(key);
@@ -560,6 +565,7 @@ class Rebuilder {
     journals_.Keep(facts, std::move(facts.journal), &note);
     new_.state.CountBytes(lane->queue, task, static_cast<int64_t>(facts.waiting_bytes()));
     if (!facts.record) {
+      if (facts.extras().has_files) files_.NoteInputs(task, facts.spec());
       Saved(task, entry.queue, run_time != 0 ? State::kScheduled : State::kAvailable, note);
       return Fate::kInRun;
     }
@@ -816,6 +822,7 @@ class Rebuilder {
   const Keys& keys_ = new_.keys;
   RecordCopier copier_{known_, new_, to_};
   DeduplicationRepair deduplication_{copier_};
+  files::FileRepair files_{copier_};
   Timers timers_{new_};
   flows::JournalRepair journals_{known_, new_};
   RebuildReport report_;

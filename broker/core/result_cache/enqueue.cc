@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/files/task_files.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/result_cache/variants.h"
 #include "common/name_hash.h"
@@ -25,7 +26,11 @@ uint64_t ScopeOf(const NewTask& task) { return NameHash(fmt::format("{} {}", tas
 class CachedEnqueue {
  public:
   CachedEnqueue(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer, const EnqueueCommand& command)
-      : context_(context), enqueuer_(enqueuer), entries_(context, lifecycle), command_(command) {}
+      : context_(context),
+        files_(lifecycle.files()),
+        enqueuer_(enqueuer),
+        entries_(context, lifecycle),
+        command_(command) {}
 
   absl::StatusOr<EnqueueReply> Run() {
     reply_.results.resize(command_.tasks.size());
@@ -34,7 +39,11 @@ class CachedEnqueue {
     for (const Decision& decision : decisions_) {
       if (decision.status == LookupStatus::kMiss) Start(decision, reply_.results[decision.lookup->index].task);
     }
-    for (const Decision& decision : decisions_) Answer(decision);
+    for (const Decision& decision : decisions_) {
+      Answer(decision);
+      const NewTask& task = command_.tasks[decision.lookup->index];
+      if (task.has_files && decision.status != LookupStatus::kMiss) files_.DiscardUploads(task.spec);
+    }
     return std::move(reply_);
   }
 
@@ -204,6 +213,7 @@ class CachedEnqueue {
   }
 
   CoreContext& context_;
+  files::TaskFiles& files_;
   Enqueuer& enqueuer_;
   Entries entries_;
   const EnqueueCommand& command_;

@@ -161,6 +161,7 @@ struct Lease {
   bool details_known = false;
   bool has_unique_key = false;
   bool expects_retry = false;  // its delivery was not a last attempt; false after a recovery
+  bool has_files = false;      // as in TaskTerms
   Span result_retention = -1;  // -1: the queue's
   std::optional<bool> keep_input;
   bool pulled = false;     // it has pull::LeaseTerms
@@ -183,6 +184,7 @@ struct Lease {
     keep_input = terms.keep_input;
     cost = terms.cost;
     cached = terms.cached;
+    has_files = terms.has_files;
   }
   bool is_settled_at_end() const { return charged > 0 || share_charge.share != 0 || metered; }
   LaneKey lane() const {

@@ -7,6 +7,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/events/event_queue.h"
+#include "broker/core/files/task_files.h"
 #include "broker/core/quota/enforce.h"
 #include "broker/core/usage/limits.h"
 #include "broker/model/labels.h"
@@ -164,6 +165,7 @@ absl::Status Admission::LookAtTasks(const std::vector<NewTask>& tasks, TaskId en
     Candidate& candidate = candidates_.emplace_back();
     candidate.place = place;
     candidate.bytes = task.spec.size();
+    if (task.has_files) RETURN_IF_ERROR(lifecycle_.files().CheckInputs(task.spec));
     if (!task.unique_key.empty()) RETURN_IF_ERROR(LookAtKey(task, ending, &candidate));
     if (task.labels == flows::kGraphLabel && backpressure && !candidate.holder) RETURN_IF_ERROR(CheckStepQueues(task));
     // Follow-up tasks are exempt, because rejecting them would fail a completion.

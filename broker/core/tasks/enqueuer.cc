@@ -6,6 +6,7 @@
 #include "broker/core/costs/oversized.h"
 #include "broker/core/dead_letter/relocate.h"
 #include "broker/core/dispatch/dispatcher.h"
+#include "broker/core/files/task_files.h"
 #include "broker/core/quota/enforce.h"
 #include "broker/core/state/id_salts.h"
 #include "broker/core/state/queue_metadata.h"
@@ -136,6 +137,9 @@ absl::StatusOr<EnqueueReply> Enqueuer::Submit(const EnqueueCommand& command) {
           reply.results.push_back({TaskId(run.first_task_id() + i), run.duplicate(), run.replaced()});
         }
       }
+      for (const NewTask& task : command.tasks) {
+        if (task.has_files) lifecycle_.files().DiscardUploads(task.spec);
+      }
       // The first enqueue may be in a batch that is still being synced, or in one that was promised less.
       context_.effects.needs_sync = true;
       return reply;
@@ -188,6 +192,7 @@ EnqueueResult Enqueuer::AddWithoutReservedHeaders(const NewTask& task, const Adm
 
 inline TaskId Enqueuer::Store(const NewTask& task, const Place& place) {
   const TaskId id = block_.Add(task, place);
+  if (task.has_files) lifecycle_.files().AddInputs(id, task.spec);
   QueueState* queue = place.queue;
   context_.state.Count(queue, Counter::kEnqueuedTotal, 1);
   if (queue->limited()) {
@@ -207,7 +212,9 @@ EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& can
 EnqueueResult Enqueuer::AddWithKey(const NewTask& task, const Admission::Candidate& candidate) {
   const Admission::KeyLookup found = admission_.HolderOf(candidate);
   if (const std::optional<TaskId> holder = found.holder) {
-    return {*holder, true, !candidate.keeps_holder && Replace(*holder, task, candidate.place)};
+    const bool replaced = !candidate.keeps_holder && Replace(*holder, task, candidate.place);
+    if (task.has_files && !replaced) lifecycle_.files().DiscardUploads(task.spec);
+    return {*holder, true, replaced};
   }
   NewTask named = task;
   named.unique_key = Keys::NameOfUnique(candidate.unique_key);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/files/task_files.h"
 #include "broker/core/tenancy/producers.h"
 #include "broker/core/usage/slots.h"
 #include "common/status.h"
@@ -292,8 +293,12 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
     context_.state.Count(queue, Counter::kRunning, -1);
     if (end.lease->is_settled_at_end()) context_.settle(*end.lease);
     if (end.lease->parent.task != 0 && end.state == State::kCompleted) {
-      workflows_->ChildEnded(task, end.lease->parent, {true, end.result, end.content_type});
+      const bool has_files = end.record != nullptr && end.record->has_files();
+      workflows_->ChildEnded(task, end.lease->parent, {true, end.result, end.content_type, has_files});
     }
+  }
+  if (end.record != nullptr ? !dead : ran && end.lease->has_files) {
+    files_->Ended(task, /*keeps_inputs=*/end.record != nullptr && !end.record->input().empty());
   }
   if (end.state) {
     if (dead) context_.state.Count(queue, Counter::kDead, 1);

@@ -25,6 +25,9 @@
 
 namespace penstock::broker {
 
+namespace files {
+class TaskFiles;
+}  // namespace files
 namespace output {
 class Streams;
 }  // namespace output
@@ -82,6 +85,7 @@ class Lifecycle {
       bool completed = false;
       std::string_view data;
       std::string_view type;
+      bool has_files = false;  // it may have outputs
     };
     virtual void ChildEnded(TaskId child, const flows::ParentLink& parent, const ChildEnd& end) = 0;
     // The task is about to end. True: it must be blocked until its children have ended.
@@ -107,6 +111,8 @@ class Lifecycle {
   void set_workflows(Workflows* workflows) { workflows_ = workflows; }
   void set_streams(output::Streams* streams) { streams_ = streams; }
   output::Streams& streams() { return *streams_; }
+  void set_files(files::TaskFiles* task_files) { files_ = task_files; }
+  files::TaskFiles& files() { return *files_; }
   events::Emitter& emitter() { return emitter_; }
   dead_hooks::Notifier& dead_hooks() { return dead_hooks_; }
   using AdmitDeadLetter = std::function<absl::Status(const Place& place, uint64_t bytes)>;
@@ -140,8 +146,12 @@ class Lifecycle {
   void SaveCheckpoint(Lease* lease, std::string_view checkpoint, std::string_view follow_ups, bool from_stream = false);
   // The task has an output stream from now on.
   void NoteOutput(Lease* lease);
+  // The state of the files that the task has attached.
+  records::TaskRecord::Files FilesOf(const Lease& lease) { return RecordOf(lease).files(); }
+  void NoteFiles(Lease* lease, const records::TaskRecord::Files& state);
   // Gives a task that was just enqueued the checkpoint of the task that it replaces.
-  absl::Status InheritCheckpoint(const StoredTask& task, const TaskCheckpoint& checkpoint, bool has_output);
+  absl::Status InheritCheckpoint(const StoredTask& task, const TaskCheckpoint& checkpoint,
+                                 const records::TaskRecord& original);
   // What its handler saved last, if it did.
   std::shared_ptr<const TaskCheckpoint> LoadCheckpoint(TaskId task, const records::TaskRecord& record);
   bool HasCheckpoint(const Lease& lease) { return lease.exceptional && RecordOf(lease).has_checkpoint(); }
@@ -309,6 +319,7 @@ class Lifecycle {
     std::string_view content_type = {};
     ErrorText error = {};
     Time start_time = 0;
+    bool has_files = false;  // the graph has outputs
   };
   absl::Status EndBlocked(const StoredTask& task, const WorkflowEnd& end);
 
@@ -432,7 +443,7 @@ class Lifecycle {
   // Nothing else is stored with it that is kept for a completed task: the history may have it.
   static bool FitsHistory(const records::TaskRecord& record) {
     return record.attempt_records() == 0 && record.log_records() == 0 && !record.log_truncated() &&
-           !record.has_output() && record.blocked_queue_ids().empty();
+           !record.has_output() && !record.has_files() && record.blocked_queue_ids().empty();
   }
   // How a task's life ends.
   struct End {
@@ -518,6 +529,7 @@ class Lifecycle {
   Watchers& watchers_;
   Workflows* workflows_ = nullptr;
   output::Streams* streams_ = nullptr;
+  files::TaskFiles* files_ = nullptr;
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
   AdmitDeadLetter admit_dead_letter_;
   events::Emitter emitter_{context_};

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/core/files/task_files.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -91,6 +92,9 @@ void Lifecycle::EndAttempt(const Lease& lease, const AttemptEnd& end, records::T
   if (record->has_output()) {
     const std::string warning = streams_->AttemptEnded(lease, end.kind == AttemptEnd::kCompleted);
     if (!warning.empty()) AppendLog(lease.task, lease.attempt, {{0, warning}}, record);
+  }
+  if (record->has_files()) {
+    files_->attachments().AttemptEnded(lease, end.kind == AttemptEnd::kCompleted, record->files());
   }
   if (!rule.counts_failure) return;
   context_.state.Count(queue, Counter::kFailedTotal, 1);

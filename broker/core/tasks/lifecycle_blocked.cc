@@ -213,6 +213,7 @@ absl::Status Lifecycle::EndBlocked(const StoredTask& task, const WorkflowEnd& en
                &record);
   }
   if (completed) {
+    if (end.has_files) record.mutable_files();
     StoreCompletion(&lease, "", end.result, end.content_type, std::move(record));
   } else {
     EndWithRecord(&lease, std::move(record), end.state, end.reason);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "broker/core/dead_letter/sqs_rules.h"
+#include "broker/core/files/task_files.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
@@ -66,6 +67,8 @@ void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::stri
   if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
   const TaskId task = lease->task;
   QueueState* queue = context_.state.FindQueue(lease->queue);
+  if (record.has_files() && !files_->attachments().Publish(task)) record.clear_files();
+  if (lease->has_files && lease->keep_input.value_or(queue->settings.keep_input)) record.mutable_files();
   if (FitsHistory(record)) {
     if (!record.release().empty()) releases::Count(context_, record, releases::Change::kRemove);
     record.clear_release();
@@ -89,6 +92,7 @@ void Lifecycle::KeepInput(const StoredTask& task, QueueState* queue, records::Ta
   SetIdentifiers(task.spec(), record);
   if (!task.extras().keep_input.value_or(queue->settings.keep_input)) return;
   record->set_input(std::string(task.spec()));
+  if (task.extras().has_files) record->mutable_files();
   if (!std::exchange(queue->kept_input, true)) PutQueueRecord(context_, *queue);
 }
 
@@ -290,13 +294,22 @@ void Lifecycle::NoteOutput(Lease* lease) {
   PutRecord(lease->task, record);
 }
 
+void Lifecycle::NoteFiles(Lease* lease, const records::TaskRecord::Files& state) {
+  records::TaskRecord record = RecordOf(*lease);
+  MakeExceptional(lease, &record);
+  *record.mutable_files() = state;
+  PutRecord(lease->task, record);
+}
+
 void Lifecycle::SaveCheckpoint(Lease* lease, std::string_view checkpoint, std::string_view follow_ups,
                                bool from_stream) {
   context_.Promise(*context_.state.FindQueue(lease->queue));
   records::TaskRecord record = RecordOf(*lease);
   if (record.has_output() && !from_stream && !streams_->AcceptCheckpoint(lease)) return;
-  const bool known = lease->exceptional && record.has_checkpoint();
+  const uint32_t kept_files = checkpoint.empty() ? 0 : record.files().last_number();
+  const bool known = lease->exceptional && record.has_checkpoint() && record.files().checkpoint_number() == kept_files;
   MakeExceptional(lease, &record);
+  if (record.has_files()) record.mutable_files()->set_checkpoint_number(kept_files);
   record.set_has_checkpoint(true);
   PutCheckpoint(lease->task, checkpoint, follow_ups);
   if (!known) PutRecord(lease->task, record);

@@ -1,5 +1,6 @@
 // Waiting tasks that leave their lane other than to a worker, and finished ones that come back or are forgotten.
 
+#include "broker/core/files/task_files.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
@@ -107,6 +108,7 @@ void Lifecycle::FinishPurged(TaskId task, const TaskBlock& block) {
                                                     block.spec(task.slot()), nullptr));
   DropUniqueKey(task, block);
   ReportDeletion(task, block);
+  if (block.extras(task.slot()).has_files) files_->Deleted(task);
   Finish(task, nullptr, {});
 }
 
@@ -242,6 +244,7 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
   if (record.has_journal()) workflows_->Deleted(task);
   if (record.has_journal()) dead_hooks_.Forget(task);
   if (record.has_output()) streams_->Deleted(task, why);
+  if (record.has_files() || (state != State::kCompleted && state != State::kCancelled)) files_->Deleted(task);
   if (record.has_result()) context_.commit.Delete(Family::kTasks, context_.keys.Result(task));
   if (record.has_checkpoint()) context_.commit.Delete(Family::kTasks, context_.keys.Checkpoint(task));
   if (IsFinal(state)) {

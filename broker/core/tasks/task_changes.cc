@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/core/files/task_files.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
@@ -54,6 +55,7 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
                      task.group);
   if (to != from || change.unique_key != stored.extras().unique_key) record.clear_predecessor_id();
   if (to != from) streams_->QueueChanged(stored.id);
+  if (task.has_files || stored.extras().has_files) files_->ReplaceInputs(stored.id, task.spec);
   if (stored.parked()) record.set_run_time(now);
   record.clear_parked_until();
   Lane* lane = LaneFor(place.lane, place.group);
@@ -126,8 +128,8 @@ absl::Status Lifecycle::Delete(TaskId task) {
 }
 
 bool Lifecycle::MayBeReplaced(const StoredTask& task) {
-  // A moved task may have inherited output, which the producer of a replacement must not read.
-  if (task.record && task.record->has_output()) return false;
+  // A moved task may have inherited output or files, which the producer of a replacement must not read.
+  if (task.record && (task.record->has_output() || task.record->has_files())) return false;
   return task.block != nullptr && context_.state.FindLease(task.id) == nullptr &&
          (!task.record || (!IsFinal(static_cast<State>(task.record->state())) && !WasHandedOut(*task.record)));
 }

@@ -19,6 +19,7 @@ class Recount {
 
   void AddRecord(std::string_view key, std::string_view value);
   void AddFinished(std::string_view history_key, const FinishedTask& task);
+  void AddFile(QueueId queue, int64_t bytes) { queues_[queue] += bytes; }
   // REQUIRES: all records have been added.
   void AddBlock(const TaskBlock& block);
   // Describes each difference. `now` is the time of the last commit. Call it once.

@@ -51,6 +51,7 @@ broker:
   - limits.connections_per_address
   - limits.cursors
   - limits.error_text
+  - limits.file
   - limits.headers
   - limits.key
   - limits.lanes

@@ -240,7 +240,9 @@ TEST(ConvertTest, ErrorsSayWhatWouldBeRight) {
   EXPECT_EQ(Convert(spec).message(), "tasks[3].run_timeout: must be 1ms to 30d, got 90d");
   spec = GoodSpec();
   spec.set_payload(std::string((1 << 20) + 1, 'x'));
-  EXPECT_EQ(Convert(spec).message(), "tasks[3].payload: must be at most 1048576 bytes (limits.payload), got 1048577");
+  EXPECT_EQ(Convert(spec).message(),
+            "tasks[3].payload: must be at most 1048576 bytes (limits.payload), got 1048577; pass large data in the "
+            "task's files");
 }
 
 TEST(ConvertTest, CommandCarriesWhatTheCoreDecidesBy) {

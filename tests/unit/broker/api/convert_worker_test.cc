@@ -232,7 +232,8 @@ TEST_F(ConvertWorkTest, ResultAtTheLimitIsTaken) {
 
 TEST_F(ConvertWorkTest, ResultThatIsTooLargeIsAFailure) {
   AddOutcome()->mutable_completed()->set_result(std::string((1 << 20) + 1, 'r'));
-  ExpectTakenAsFailure("completed.result: must be at most 1048576 bytes, got 1048577", OutcomeKind::kRejected);
+  ExpectTakenAsFailure("completed.result: must be at most 1048576 bytes, got 1048577; attach large data as a file",
+                       OutcomeKind::kRejected);
 }
 
 TEST_F(ConvertWorkTest, LongContentTypeIsAFailure) {

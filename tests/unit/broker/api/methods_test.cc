@@ -13,6 +13,7 @@
 #include "penstock/v1/admin_service.pb.h"
 #include "penstock/v1/broadcast_service.pb.h"
 #include "penstock/v1/bulk_service.pb.h"
+#include "penstock/v1/file_service.pb.h"
 #include "penstock/v1/output_service.pb.h"
 #include "penstock/v1/schedule_service.pb.h"
 #include "penstock/v1/source_service.pb.h"
@@ -34,7 +35,7 @@ TEST(MethodsTest, TheTableIsTheContract) {
                            v1::GetBulkJobRequest::descriptor()->file(), v1::GetCallerRequest::descriptor()->file(),
                            v1::GetClusterRequest::descriptor()->file(), v1::GetWorkflowRequest::descriptor()->file(),
                            v1::GetCursorRequest::descriptor()->file(), v1::ReadBroadcastRequest::descriptor()->file(),
-                           v1::EmitRequest::descriptor()->file()}) {
+                           v1::EmitRequest::descriptor()->file(), v1::ReadFileRequest::descriptor()->file()}) {
     ASSERT_EQ(file->service_count(), 1) << file->name();
     for (int i = 0; i < file->service(0)->method_count(); ++i, ++count) {
       const google::protobuf::MethodDescriptor& contract = *file->service(0)->method(i);
