@@ -74,7 +74,7 @@ func describeFile(name string, source FileSource) (*pb.TaskFile, files.Source, e
 }
 
 // WithFile gives the task an input file, which the enqueue uploads first. It replaces an earlier option with the same name.
-// Children and follow-up tasks take only a File. Definitions and schedules take no files.
+// Children, follow-up tasks and the steps of a graph take only a File. Definitions and schedules take no files.
 func WithFile(name string, source FileSource) TaskOption {
 	file, content, err := describeFile(name, source)
 	made := checked("files", func(spec *pb.TaskSpec) error {

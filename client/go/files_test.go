@@ -113,7 +113,7 @@ func TestFilesCarryALargeReport(t *testing.T) {
 		id, err := RenderReport.Enqueue(ctx, client, "March", penstock.WithFile("rows.csv", penstock.FromPath(path)))
 		must(0, err)(t)
 		report := must(RenderReport.Result(ctx, client, id))(t)
-		if task := must(client.Get(ctx, id))(t); len(task.Files) != 1 || task.Files[0] != report || !strings.HasPrefix(report.ContentType, "text/html") {
+		if task := must(client.Get(ctx, id))(t); len(task.Files) != 1 || task.Files[0] != report || report.ContentType != "text/html" {
 			t.Errorf("got %+v and %+v", task.Files, report)
 		}
 		must(0, client.DownloadTo(ctx, id, "report.html", path))(t)
@@ -127,6 +127,9 @@ func TestFilesCarryALargeReport(t *testing.T) {
 		}
 		if _, err := client.OpenFile(ctx, id, "report.html", penstock.FileOptions{Input: true}); !errors.Is(err, penstock.ErrNotFound) {
 			t.Errorf("an output as an input: got %v", err)
+		}
+		if _, err := client.OpenFile(ctx, id, "rows.csv"); !errors.Is(err, penstock.ErrNotFound) {
+			t.Errorf("the input of a completed task: got %v", err)
 		}
 	})
 }

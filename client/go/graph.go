@@ -68,8 +68,8 @@ type Workflow struct {
 // Add adds a step that runs a task, which may be another workflow. A task without a queue uses the workflow's.
 func (w *Workflow) Add(name string, task NewTask, options ...StepOptions) string {
 	spec, err := task.spec()
-	if err == nil && len(spec.Files) > 0 {
-		err = invalid("files", "are not allowed in a step; pass penstock.WithFile with the workflow's enqueue, and set StepOptions.FilesFrom")
+	if err == nil && slices.ContainsFunc(spec.Files, needsUpload) {
+		err = invalid("files", "a step cannot upload a file; pass penstock.WithFile with the workflow's enqueue, and set StepOptions.FilesFrom")
 	}
 	if err == nil {
 		spec.Payload, err = withoutFields(spec.Payload, last(options).Inputs)

@@ -3,9 +3,9 @@ package penstocktest
 import (
 	"cmp"
 	"crypto/rand"
-	"mime"
 	"path"
 	"slices"
+	"strings"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -102,8 +102,19 @@ func checkContentType(contentType string) error {
 	return nil
 }
 
+// contentTypes is the broker's table. Package mime depends on the machine, and adds a charset.
+var contentTypes = map[string]string{
+	".css": "text/css", ".csv": "text/csv", ".gif": "image/gif", ".gz": "application/gzip", ".htm": "text/html", ".html": "text/html",
+	".jpeg": "image/jpeg", ".jpg": "image/jpeg", ".js": "text/javascript", ".json": "application/json", ".log": "text/plain",
+	".md": "text/markdown", ".mp3": "audio/mpeg", ".mp4": "video/mp4", ".pdf": "application/pdf", ".png": "image/png",
+	".svg": "image/svg+xml", ".tar": "application/x-tar", ".txt": "text/plain", ".webp": "image/webp", ".xml": "application/xml",
+	".yaml": "application/yaml", ".yml": "application/yaml", ".zip": "application/zip",
+	".docx": "application/vnd.openxmlformats-officedocument.wordprocessingml.document",
+	".xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
+}
+
 func contentTypeOf(name string) string {
-	return cmp.Or(mime.TypeByExtension(path.Ext(name)), "application/octet-stream")
+	return cmp.Or(contentTypes[strings.ToLower(path.Ext(name))], "application/octet-stream")
 }
 
 // overLimit returns the error of a request that a broker with default limits would reject.
@@ -139,8 +150,7 @@ func (s *store) attach(request *pb.AttachFileRequest) error {
 		return err
 	}
 	t := s.byID[request.TaskId]
-	// A kept file with the same name is the output again if this one is dropped.
-	t.attached = slices.DeleteFunc(t.attached, func(other *attachment) bool { return other.Name == request.File.Name && !other.kept })
+	// An earlier file with the same name is the output again if this one is dropped.
 	t.attached = append(t.attached, &attachment{TaskFile: proto.Clone(request.File).(*pb.TaskFile), step: request.Step})
 	if len(t.attached) > files.PerTaskMax && len(t.outputs()) > files.PerTaskMax {
 		t.attached = t.attached[:len(t.attached)-1]
@@ -185,11 +195,17 @@ func (t *task) settleFiles(completed bool) {
 
 func (t *task) selectFile(request *pb.ReadFileRequest) (*pb.TaskFile, error) {
 	readable := t.Spec.Files
+	if t.finished() && t.State != pb.TaskState_TASK_STATE_DEAD && !t.Spec.GetKeepInput() {
+		readable = nil
+	}
 	if !request.Input {
 		readable = slices.Concat(t.Files, readable)
 	}
 	if request.FencingToken != 0 {
-		readable = slices.Concat(readable, t.outputs(), t.filesOfChildren())
+		readable = slices.Concat(readable, t.filesOfChildren())
+		for _, one := range t.attached {
+			readable = append(readable, one.TaskFile)
+		}
 	}
 	var names []string
 	for _, file := range readable {

@@ -189,7 +189,7 @@ func workflowOf(graph object) *penstock.Workflow {
 		case task["json"] != nil:
 			flow.Add(step.Name, taskOf(task), step.StepOptions)
 		case task != nil:
-			flow.Add(step.Name, definitionOf(task).Task(), step.StepOptions)
+			flow.Add(step.Name, definitionOf(task).Task(fileOptionsOf(task)...), step.StepOptions)
 		case step.Sleep != nil:
 			flow.Sleep(step.Name, *step.Sleep, step.StepOptions)
 		default:
