@@ -11,6 +11,7 @@ import contextlib
 import dataclasses
 import datetime
 import inspect
+import io
 import itertools
 import json
 import queue
@@ -23,6 +24,7 @@ from pathlib import Path
 from typing import Any
 
 import penstock
+from driver_files import source_of
 from driver_workflows import Script, build_graph
 from penstock import Context, NewTask, errors
 from penstock._proto.task_pb2 import TaskFilter
@@ -31,6 +33,7 @@ ASYNC = "async" in sys.argv[1:]
 Json = dict[str, Any]
 _SPOOL = ("spool_dir", "spool_max_bytes", "spool_timeout")
 _TOKENS = ("token", "token_file")
+_FILE_ORDERS = ("attach", "read_file")
 
 _output = threading.Lock()
 _loop = asyncio.new_event_loop()
@@ -69,7 +72,7 @@ def show_task(task: Any) -> Json:
     shown["spec"] = {name: shown.pop(name) for name in names if name in shown}
     if isinstance(task, penstock.TaskInfo):
         shown["error"] = show(task.error)
-        shown["spec"] |= {"cost": task.cost, "named_costs": task.named_costs}
+        shown["spec"] |= {"cost": task.cost, "named_costs": task.named_costs, "files": shown.pop("input_files")}
         shown["spec"]["unique_key"] = {"key": task.unique_key} if task.unique_key else None
     return shown
 
@@ -112,6 +115,8 @@ def options_of(spec: Json) -> Json:
     options.update({names.get(name, name): value for name, value in policy.items()})
     if signal := options.get("signal"):
         options["signal"] = (signal["name"], signal.get("json"))
+    if "files" in options:
+        options["files"] = {source["name"]: source_of(source) for source in options["files"]}
     unique = options.pop("unique_key", None)
     if unique is not None:
         if unique.pop("scope", "") == "waiting":
@@ -201,10 +206,12 @@ class Conversation:
         for number, context in self.contexts.items():
             context.on_cancel(lambda number=number, context=context: self._cancelled(number, context))  # type: ignore[misc]
         self.ended: dict[int, Any] = {}
+        self.attached: dict[tuple[int, str], penstock.File] = {}
 
     def _show(self, worker: str, number: int, context: Context) -> Json:
         names = ("queue", "type", "payload", "content_type", "headers", "tags", "key", "group", "parent")
         spec = {name: show(getattr(context, name)) for name in names}
+        spec["files"] = show(list(context.files.values()))
         left = context.time_left
         return {
             "worker": worker,
@@ -228,26 +235,47 @@ class Conversation:
             raise Ended
         number = order["run"]
         try:
-            self._obey(number, order)
+            answer = self._use_file(number, order) if order["do"] in _FILE_ORDERS else self._obey(number, order)
         except (penstock.Error, penstock.Cancelled) as error:
             write({"id": order["id"], "error": show_error(error)})
         else:
-            write({"id": order["id"], "ok": {}})
+            write({"id": order["id"], "ok": answer or {}})
         return len(self.ended) == len(self.contexts)
 
     async def aobey(self, order: Json | None) -> bool:
-        if order is None or order["do"] != "emit":
+        if order is None or order["do"] not in ("emit", *_FILE_ORDERS):
             return self.obey(order)
         try:
-            for value in emitted_values(order):
-                await self.contexts[order["run"]].emit(value)
+            answer = await self._aobey(order["run"], order)
         except (penstock.Error, penstock.Cancelled, asyncio.CancelledError) as error:
             write({"id": order["id"], "error": show_error(error)})
         else:
-            write({"id": order["id"], "ok": {}})
+            write({"id": order["id"], "ok": answer})
         return False
 
-    def _obey(self, number: int, order: Json) -> None:
+    async def _aobey(self, number: int, order: Json) -> Any:
+        context = self.contexts[number]
+        if order["do"] == "attach":
+            return self._keep(number, await context.aattach(order["source"]["name"], source_of(order["source"])))
+        if order["do"] == "read_file":
+            async with await context.aopen(order["name"]) as reader:
+                return {"data": show(await reader.read())}
+        for value in emitted_values(order):
+            await context.emit(value)
+        return {}
+
+    def _use_file(self, number: int, order: Json) -> Any:
+        context = self.contexts[number]
+        if order["do"] == "attach":
+            return self._keep(number, context.attach(order["source"]["name"], source_of(order["source"])))
+        with context.open(order["name"]) as reader:
+            return {"data": show(reader.read())}
+
+    def _keep(self, number: int, file: penstock.File) -> Any:
+        self.attached[number, file.name] = file
+        return show(file)
+
+    def _obey(self, number: int, order: Json) -> Any:
         context = self.contexts[number]
         what = order["do"]
         if what == "progress":
@@ -271,7 +299,9 @@ class Conversation:
         else:
             for spec in order.get("enqueue", []):
                 context.enqueue(new_task(spec))
-            self.ended[number] = outcome_of(order)
+            self.ended[number] = (
+                self.attached[number, order["returns_file"]] if "returns_file" in order else outcome_of(order)
+            )
 
     def answers(self) -> list[Any]:
         return [self.ended[number] for number in self.contexts]
@@ -498,7 +528,7 @@ def list_tasks(client: Any, request: Json) -> Json:
     filter = take(request["filter"])
     page = now(
         client.list_page(
-            filter.pop("queue"),
+            filter.pop("queue", None),
             page_size=request.get("page_size", 100),
             page_token=request.get("page_token", ""),
             **filter,
@@ -625,11 +655,39 @@ def enqueue_or_spool(client: Any, request: Json) -> Json:
     return {"spooled": True} if task is None else show_id(task)
 
 
+def download(client: Any, request: Json) -> Json:
+    data = io.BytesIO()
+    now(client.download(request["task_id"], request["name"], data, input=request.get("input", False)))
+    return {"data": show(data.getvalue())}
+
+
+def enqueue_all(client: Any, request: Json) -> Json:
+    specs = request["tasks"] if "tasks" in request else itertools.repeat(request["task"], request["count"])
+    try:
+        return {"task_ids": now(client.enqueue_all(map(new_task, specs)))}
+    except errors.PartialEnqueue as error:
+        return {"task_ids": error.stored, "error": show_error(error)}
+
+
+def wait_all(client: Any, request: Json) -> list[Json]:
+    def shown(result: bytes | penstock.Error) -> Json:
+        if isinstance(result, errors.TaskDead | errors.TaskCancelled):
+            result = errors.FailedPrecondition(str(result))
+        return {"error": show_error(result)} if isinstance(result, penstock.Error) else {"result": show(result)}
+
+    results = now(client.wait_all(request["task_ids"], request.get("timeout", 30), type=bytes, return_exceptions=True))
+    return [shown(result) for result in results]
+
+
 CALLS: dict[str, Callable[[Any, Json], Any]] = {
     "enqueue": lambda c, r: show_id(now(enqueue(c, r))),
     "enqueue_many": lambda c, r: [
         show_id(task) for task in now(c.enqueue_many(map(new_task, r["tasks"]), timeout=r.get("timeout")))
     ],
+    "enqueue_all": enqueue_all,
+    "wait_all": wait_all,
+    "download": download,
+    "file_link": lambda c, r: show(now(c.file_link(r["task_id"], r["name"]))),
     "call": lambda c, r: now(c.call(r["method"], r["request"])),
     "fetch": fetch,
     "cache.invalidate": invalidate,

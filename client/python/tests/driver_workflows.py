@@ -10,17 +10,19 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from driver_files import source_of
 from penstock import ChildFailed, Context, NewTask, Retry, Signal, Step, StepInterrupted, Workflow
 
 Json = dict[str, Any]
 ToTask = Callable[[Json], NewTask[Any]]
 _PLAIN = {"emit", "report_cost", "raise"}
+_STEP_OPTIONS = ("depends_on", "files_from", "when", "allow_failure", "max_failures")
 
 
 def build_graph(graph: Json, root: NewTask, to_task: ToTask) -> NewTask:
     flow = Workflow(graph["name"], queue=root.queue or None, fail_fast=graph.get("fail_fast", False))
     for step in graph["steps"]:
-        options = {name: step[name] for name in ("depends_on", "when", "allow_failure", "max_failures") if name in step}
+        options = {name: step[name] for name in _STEP_OPTIONS if name in step}
         if "sleep" in step:
             flow.sleep(step["name"], step["sleep"], **options)
         elif "signal" in step:
@@ -44,6 +46,7 @@ class Script:
     emit: Callable[[Json], None]
     to_task: ToTask
     executions: Counter[str] = field(default_factory=Counter)
+    results: Json = field(default_factory=dict)
 
     def run(self, steps: list[Json]) -> Any:
         if _has_parallel(steps):  # a blocking handler may return a coroutine
@@ -57,6 +60,7 @@ class Script:
                     values.append(self._plain(step))
                 else:
                     value = self._start(step, self._body)
+                    self.results[step.get("run") or step.get("call", "")] = value
                     values.append(_shown(step, list(value.with_errors()) if "map" in step else value))
         return values
 
@@ -73,6 +77,7 @@ class Script:
                     values.append(await self._plain(step) if "emit" in step else self._plain(step))
                 else:
                     value = await self._start(step, lambda step: asyncio.to_thread(self._body, step))
+                    self.results[step.get("run") or step.get("call", "")] = value
                     values.append(_shown(step, [x async for x in value.with_errors()] if "map" in step else value))
         return values
 
@@ -96,13 +101,19 @@ class Script:
         if "signal" in step:
             return steps.wait_for_signal(step["signal"], signal=step.get("name"), timeout=step.get("timeout"))
         if "call" in step:
-            return steps.call(step["call"], self.to_task(step["task"]))
+            return steps.call(step["call"], self._child(step["task"]))
         return steps.map(
             step["map"],
-            lambda item: self.to_task({**step["task"], "json": item}),
+            lambda item: self._child({**step["task"], "json": item}),
             self._items(step),
             max_failures=step.get("max_failures", 0),
         )
+
+    def _child(self, task: Json) -> NewTask[Any]:
+        return self.to_task({**task, "files": list(map(self._resolve, task["files"]))} if "files" in task else task)
+
+    def _resolve(self, source: Json) -> Json:
+        return {**source, "file": self.results[source["step"]]} if "step" in source else source
 
     def _body(self, step: Json) -> Any:
         for value in step.get("emits", ()):
@@ -115,6 +126,8 @@ class Script:
             if "retry_after" in step:
                 raise Retry(step["error"], delay=step["retry_after"], cool=step.get("cool"))
             raise RuntimeError(step["error"])
+        if "attach" in step:
+            return self.context.attach(step["attach"]["name"], source_of(self._resolve(step["attach"])))
         return step.get("json")
 
     def _items(self, step: Json) -> Iterator[Any]:

@@ -7,6 +7,7 @@ import base64
 import json
 import sqlite3
 import types
+import uuid
 from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime
@@ -214,3 +215,36 @@ def test_mysqlclient_in_autocommit_mode_needs_a_transaction() -> None:
 def test_a_driver_behind_sqlalchemy_may_lack_an_isolation_level(autocommit: bool, began: bool) -> None:
     mysql_connector = types.SimpleNamespace(autocommit=autocommit, in_transaction=began)
     assert _autocommits(mysql_connector) == (autocommit and not began)
+
+
+def test_many_rows_need_few_statements_within_the_limits(database: sqlite3.Connection) -> None:
+    statements: list[str] = []
+    database.set_trace_callback(statements.append)
+    database.setlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER, 999)
+    many: list[NewTask[Any]] = [*map(double.with_args, range(300)), *[NewTask("q", "t", bytes(600_000))] * 2]
+    uids = penstock.enqueue_all_in(database, iter(many))
+    assert sum(statement.startswith("INSERT") for statement in statements) == 3
+    assert [(row.uid, row.type) for row in rows(database)] == [(u, t.type) for u, t in zip(uids, many, strict=True)]
+    assert {uuid.UUID(uid).version for uid in uids} == {7}
+    assert len(set(uids)) == len(many)
+
+
+def test_one_invalid_task_of_many_fails_before_the_first_insert(database: sqlite3.Connection) -> None:
+    with pytest.raises(InvalidArgument, match=r"tasks\[300\].tags"):
+        penstock.enqueue_all_in(database, [*map(double.with_args, range(300)), NewTask("q", "t", tags=[""])])
+    assert (penstock.enqueue_all_in(database, []), rows(database)) == ([], [])
+
+
+def test_many_rows_reach_postgresql_asynchronously(postgres: Postgres) -> None:
+    async def write() -> None:
+        async with await psycopg.AsyncConnection.connect(postgres.url) as connection:
+            await connection.execute(f"CREATE TEMPORARY TABLE penstock_outbox {COLUMNS}")
+            uids = await penstock.aenqueue_all_in(connection, map(double.with_args, range(300)))
+            assert [row[0] async for row in await connection.execute("SELECT uid FROM penstock_outbox")] == uids
+
+    asyncio.run(write())
+
+
+def test_a_test_queue_takes_a_uid_as_a_task_id(database: sqlite3.Connection, penstock_queue: TestQueue) -> None:
+    client, uids = penstock.default_client(), penstock.enqueue_all_in(database, map(double.with_args, [1, 2]))
+    assert (client.wait_all(uids), client.wait(double.enqueue_in(database, 3))) == ([2, 4], 6)

@@ -48,6 +48,8 @@ from penstock._context import Context
 from penstock._current import TaskLogFilter, current_task
 from penstock._dead_events import DeadEvent
 from penstock._defaults import default_client
+from penstock._files.models import File, FileLink, Upload
+from penstock._files.readers import AsyncFileReader, FileReader
 from penstock._health import Health
 from penstock._hooks import Failure
 from penstock._models import (
@@ -88,7 +90,7 @@ from penstock._task import Task
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds
 from penstock._tls import Tls
-from penstock._transactional.enqueue import aenqueue_in, enqueue_in
+from penstock._transactional.enqueue import aenqueue_all_in, aenqueue_in, enqueue_all_in, enqueue_in
 from penstock._transactional.row import OutboxRow, outbox_row
 from penstock._version import __version__
 from penstock._warnings import ignore_warning
@@ -107,6 +109,7 @@ __all__ = [
     "After",
     "AsyncBulk",
     "AsyncClient",
+    "AsyncFileReader",
     "AsyncMapResults",
     "AsyncOutputStream",
     "AsyncQueues",
@@ -145,6 +148,9 @@ __all__ = [
     "Explanation",
     "Failure",
     "Fetched",
+    "File",
+    "FileLink",
+    "FileReader",
     "FinishedState",
     "FinishedTask",
     "Handlers",
@@ -219,6 +225,7 @@ __all__ = [
     "Tls",
     "UnreadSignal",
     "Update",
+    "Upload",
     "ValueView",
     "WaitReason",
     "Worker",
@@ -226,9 +233,11 @@ __all__ = [
     "WorkflowInfo",
     "WorkflowStop",
     "__version__",
+    "aenqueue_all_in",
     "aenqueue_in",
     "current_task",
     "default_client",
+    "enqueue_all_in",
     "enqueue_in",
     "errors",
     "ignore_warning",

@@ -193,7 +193,10 @@ def _fill_schedule(message: Any, task: NewTask | None, settings: Mapping[str, An
     _fill_times(message.times, times)
     _fill(message, {name: value for name, value in settings.items() if name not in times})
     if task is not None:
-        message.task.MergeFromString(require_new_task(task).write())
+        if require_new_task(task).options.get("files"):
+            problem = "are not allowed in a schedule; let its handler fetch the data, and attach or enqueue it"
+            raise InvalidArgument(f"files: {problem}", field="files")
+        message.task.MergeFromString(task.write())
         if message.task.HasField("start_within"):  # the broker accepts it only as a setting of the schedule
             if not settings.get("start_within"):
                 message.start_within.CopyFrom(message.task.start_within)

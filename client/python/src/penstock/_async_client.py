@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import uuid
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterable, AsyncIterator, Iterable, Mapping
 from typing import Any, Unpack, cast, overload
 
 from penstock import _call_sequence, _deletion, _intercept, _lookup
@@ -18,9 +18,17 @@ from penstock._cache.models import Fetched
 from penstock._connection import Endpoint
 from penstock._core import Core
 from penstock._django_connections import ask_enclosing_thread
-from penstock._frames import Part, nobody
+from penstock._files import operations as file_operations
+from penstock._files.channel import ClientChannel
+from penstock._files.download import Download, save
+from penstock._files.models import Destination, File, FileLink
+from penstock._files.readers import AsyncFileReader
+from penstock._frames import Part
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
+from penstock._many.enqueue import BulkEnqueue
+from penstock._many.wait import wait_all
+from penstock._modes.mode import AWAITING
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, explain_queue_option, require_new_task, task_of_call
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
@@ -109,13 +117,15 @@ class AsyncClient:
             await self._core.check_enclosing_transaction(is_open, type, cast(CallOptions, options).get("timeout"))
         future, done = waiter()
         part = self._core.part(queue, type, payload, options, done)
+        if part.inputs is not None:
+            return make_id(AsyncTaskId, (await self._ask(part, future))[0], self, result, part)
         await self._send(part)
         return make_id(AsyncTaskId, (await future)[0], self, result, part)
 
     async def enqueue_many(
         self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
     ) -> list[AsyncTaskId[T]]:
-        """Enqueues up to 10,000 tasks: all or none."""
+        """Enqueues up to 10,000 tasks: all or none. `enqueue_all` takes any number."""
         tasks = [task if type(task) is NewTask else require_new_task(task) for task in tasks]
         if not tasks:
             return []
@@ -123,11 +133,39 @@ class AsyncClient:
             await self._core.check_enclosing_transaction(is_open, tasks[0].type, timeout)
         future, done = waiter()
         part = self._core.part_of_many(tasks, timeout, done)
-        await self._send(part)
+        results = await self._ask(part, future)
         return [
             make_id(AsyncTaskId, enqueued, self, task._result, part, index)
-            for index, (task, enqueued) in enumerate(zip(tasks, await future, strict=True))
+            for index, (task, enqueued) in enumerate(zip(tasks, results, strict=True))
         ]
+
+    async def enqueue_all(
+        self, tasks: Iterable[NewTask[T]] | AsyncIterable[NewTask[T]], *, timeout: Seconds | None = None
+    ) -> list[AsyncTaskId[T]]:
+        """Enqueues any number of tasks in order, in several atomic requests. `timeout` limits each request.
+
+        If it stops early, it raises `errors.PartialEnqueue`, which has the IDs of the stored tasks.
+        """
+        return await BulkEnqueue(self, AsyncTaskId, AWAITING, timeout).run(tasks)
+
+    async def _upload(self, part: Part) -> None:
+        if part.inputs is not None:
+            await part.inputs.upload(self._core, part, AWAITING)
+
+    async def _ask(self, part: Part, future: asyncio.Future[Any]) -> Any:
+        try:
+            await self._upload(part)
+        except Exception as error:
+            future.cancel()
+            part.done(error)  # ends the span
+            raise
+        await self._send(part)
+        try:
+            return await future
+        except Error as error:
+            if part.inputs is not None:
+                await part.inputs.discard(error)
+            raise
 
     async def _follow_spool(self, part: Part) -> None:
         for pause in self._core.spool.pauses_before(part) if self._core.spool else ():
@@ -157,14 +195,18 @@ class AsyncClient:
     ) -> AsyncTaskId[Any] | None:
         """Like `enqueue`, but writes the task to `spool_dir` and returns None if no broker responds.
 
-        It also spools while earlier tasks are pending, which preserves their order.
+        It also spools while earlier tasks are pending, which preserves their order. A task with files is never spooled.
         """
         task, spool = task_of_call(queue, type, payload, options), self._core.require_spool()
         if _intercept.current is not None:
             return await self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
         if is_open := ask_enclosing_thread():
             await self._core.check_enclosing_transaction(is_open, task.type, options.get("timeout"))
-        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody)
+        future, done = waiter()
+        part = self._core.part(task.queue, task.type, task.payload, task.options, done)
+        if part.inputs is not None:
+            return make_id(AsyncTaskId, (await self._ask(part, future))[0], self, task._result, part)
+        future.cancel()  # the spool returns the outcome
         enqueued = await asyncio.to_thread(spool.enqueue, part)
         if enqueued is None:
             return None
@@ -197,6 +239,21 @@ class AsyncClient:
         """The task's result, once it is completed. Errors as `Client.wait`."""
         return awaited_result(await self.wait_task(task, timeout), timeout, type)
 
+    @overload
+    async def wait_all(self, tasks: Iterable[AsyncTaskId[T]], timeout: Seconds = ...) -> list[T]: ...
+    @overload
+    async def wait_all(
+        self, tasks: Iterable[str], timeout: Seconds = ..., *, type: Any = ..., return_exceptions: bool = ...
+    ) -> list[Any]: ...
+    async def wait_all(
+        self, tasks: Iterable[str], timeout: Seconds = 30.0, *, type: Any = Any, return_exceptions: bool = False
+    ) -> list[Any]:
+        """Returns the results in order once all tasks have finished, or raises `errors.DeadlineExceeded`.
+
+        It then raises the first error that `wait` would raise. With `return_exceptions`, errors replace their results.
+        """
+        return await wait_all(self._core, AWAITING, tasks, timeout, type, return_exceptions)
+
     async def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
         return await self._wait(task, self._core.deadline(timeout), False)
@@ -221,6 +278,22 @@ class AsyncClient:
         """A link at which anybody may read the task's result without a token, by default for 24 h."""
         return await self._do(operations.result_link(task, lifetime))
 
+    async def open_file(self, task: str, name: str, *, input: bool = False) -> AsyncFileReader:
+        """Opens the task's output file with this name, or else its input file. It does not wait for the task."""
+        channel = ClientChannel(self._core, AWAITING)
+        return AsyncFileReader(await Download.open(channel, file_operations.select(task, name, input)))
+
+    async def download(self, task: str, name: str, destination: Destination, *, input: bool = False) -> File:
+        """Writes the file of `open_file` to a binary file object, or to a path, which it replaces atomically."""
+        channel = ClientChannel(self._core, AWAITING)
+        return await save(channel, file_operations.select(task, name, input), destination)
+
+    async def file_link(
+        self, task: str, name: str, *, input: bool = False, lifetime: Seconds | None = None
+    ) -> FileLink:
+        """Returns a signed URL that downloads the file of `open_file`, by default for 24 h."""
+        return await self._do(file_operations.create_link(task, name, input, lifetime))
+
     async def log(self, task: str, *, after: int = 0) -> models.TaskLog:
         """What its handlers logged, after a position that an earlier call gave."""
         return await self._do(operations.log(task, after))
@@ -229,12 +302,12 @@ class AsyncClient:
         """Why the task is not running."""
         return await self._do(operations.explain(task))
 
-    def list(self, queue: str, **filter: Unpack[TaskFilter]) -> AsyncIterator[models.TaskInfo]:
-        """Tasks of a queue, fetched as you iterate. Without payloads, results and attempts."""
+    def list(self, queue: str | None = None, **filter: Unpack[TaskFilter]) -> AsyncIterator[models.TaskInfo]:
+        """Tasks of a queue, or of all queues newest first, fetched as you iterate. Without payloads, results and attempts."""
         check_names(filter, {*TaskFilter.__annotations__, "page_size"}, "list")
         return self._list(queue, filter)
 
-    async def _list(self, queue: str, filter: TaskFilter) -> AsyncIterator[models.TaskInfo]:
+    async def _list(self, queue: str | None, filter: TaskFilter) -> AsyncIterator[models.TaskInfo]:
         token = ""
         while True:
             page = await self.list_page(queue, page_token=token, **filter)
@@ -245,7 +318,7 @@ class AsyncClient:
                 return
 
     async def list_page(
-        self, queue: str, *, page_size: int = 100, page_token: str = "", **filter: Unpack[TaskFilter]
+        self, queue: str | None = None, *, page_size: int = 100, page_token: str = "", **filter: Unpack[TaskFilter]
     ) -> models.Page[models.TaskInfo]:
         """One page of `list`. It may be short, even empty, and not the last."""
         return await self._do(operations.list_page(queue, filter, page_size, page_token))

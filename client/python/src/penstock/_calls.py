@@ -203,6 +203,10 @@ class Attempts:
             raise error if refused else DeadlineExceeded(error.message)
         return again
 
+    @property
+    def in_doubt(self) -> bool:
+        return self._in_doubt
+
     def qualify(self, error: Error) -> Error:
         """For an error that prevents the next attempt."""
         return in_doubt(error) if self._in_doubt else error
@@ -257,6 +261,11 @@ class Call:
         self._cancelled = False
         self._future: Any = None
         self._generation = 0
+
+    @property
+    def in_doubt(self) -> bool:
+        """Whether an attempt without a response may have reached the broker."""
+        return self._attempts.in_doubt
 
     def cancel(self) -> None:
         """The callback gets Cancelled, unless it has got something already."""

@@ -32,7 +32,7 @@ class Checkpoint:
         if excess > 0:
             raise InvalidArgument(
                 f"checkpoint: the follow-up tasks before it must have at most {max(self.task_bytes - excess, 0):,} "
-                f"bytes, got {self.task_bytes:,}; store large data elsewhere, or enqueue them after the last checkpoint",
+                f"bytes, got {self.task_bytes:,}; pass large data in files, or enqueue them after the last checkpoint",
                 field="checkpoint",
             )
 

@@ -215,6 +215,9 @@ class _Child:
     def step_call(self, run: Any, method: str, request: bytes, done: Done) -> None:
         self.send("step_call", method, request, self._replies.expect(done))
 
+    def file_call(self, run: Any, method: str, request: bytes, done: Done) -> None:
+        self.send("file_call", method, request, self._replies.expect(done))
+
     def attempts_reset(self, run: Any) -> None:
         self.send("attempts_reset")
 

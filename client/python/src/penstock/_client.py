@@ -20,8 +20,16 @@ from penstock._cache.models import Fetched
 from penstock._connection import Endpoint
 from penstock._core import Core
 from penstock._enqueue import Waiter
+from penstock._files import operations as file_operations
+from penstock._files.channel import ClientChannel
+from penstock._files.download import Download, save
+from penstock._files.models import Destination, File, FileLink
+from penstock._files.readers import FileReader
 from penstock._frames import Part, nobody
 from penstock._generic_call import generic_call
+from penstock._many.enqueue import BulkEnqueue
+from penstock._many.wait import wait_all
+from penstock._modes.mode import BLOCKING, block_on
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, explain_queue_option, require_new_task, task_of_call
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
@@ -124,23 +132,34 @@ class Client:
     def _enqueue(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> TaskId[Any]:
         waiter = Waiter()
         part = self._core.part(queue, type, payload, options, waiter)
-        results = self._core.enqueuer.ask(part, waiter) if self._core.spool is None else self._ask(part, waiter)
+        is_plain = self._core.spool is None and part.inputs is None
+        results = self._core.enqueuer.ask(part, waiter) if is_plain else self._ask(part, waiter)
         return make_id(TaskId, results[0], self, result, part)
 
     def _follow_spool(self, part: Part) -> None:
         for pause in self._core.spool.pauses_before(part) if self._core.spool else ():
             time.sleep(pause)
 
+    def _upload(self, part: Part) -> None:
+        if part.inputs is not None:
+            block_on(part.inputs.upload(self._core, part, BLOCKING))
+
     def _ask(self, part: Part, waiter: Waiter) -> Any:
         try:
+            self._upload(part)
             self._follow_spool(part)
-        except Error as error:
+        except Exception as error:
             part.done(error)  # ends the span
             raise
-        return self._core.enqueuer.ask(part, waiter)
+        try:
+            return self._core.enqueuer.ask(part, waiter)
+        except Error as error:
+            if part.inputs is not None:
+                block_on(part.inputs.discard(error))
+            raise
 
     def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
-        """Enqueues up to 10,000 tasks: all or none."""
+        """Enqueues up to 10,000 tasks: all or none. `enqueue_all` takes any number."""
         tasks = [task if type(task) is NewTask else require_new_task(task) for task in tasks]
         if not tasks:
             return []
@@ -151,6 +170,13 @@ class Client:
             make_id(TaskId, enqueued, self, task._result, part, index)
             for index, (task, enqueued) in enumerate(zip(tasks, results, strict=True))
         ]
+
+    def enqueue_all(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
+        """Enqueues any number of tasks in order, in several atomic requests. `timeout` limits each request.
+
+        If it stops early, it raises `errors.PartialEnqueue`, which has the IDs of the stored tasks.
+        """
+        return block_on(BulkEnqueue(self, TaskId, BLOCKING, timeout).run(tasks))
 
     @overload
     def submit(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> Future[TaskId[T]]: ...
@@ -165,6 +191,7 @@ class Client:
         """As `enqueue`, without waiting for the broker. The process does not end before it has the answer.
 
         An error that nobody asks the future for is logged. Its callbacks run on a thread that they must not block.
+        Files are uploaded before this returns.
         """
         if type is not None and isinstance(queue, str):
             return self._submit(queue, type, payload, options, Any)
@@ -178,13 +205,16 @@ class Client:
         def done(answer: Any) -> None:
             part.done = nobody  # a reference cycle would keep the future from logging an unread error
             if isinstance(answer, Exception):
+                if part.inputs is not None:
+                    part.inputs.discard_soon(answer)
                 future.set_exception(answer)
             else:
                 future.set_result(make_id(TaskId, answer[0], self, result, part))
 
         part = self._core.part(queue, type, payload, options, done)
-        if self._core.spool is not None:
+        if self._core.spool is not None or part.inputs is not None:
             try:
+                self._upload(part)
                 self._follow_spool(part)
             except Error as error:
                 part.done(copy.copy(error))  # without the traceback, whose cycle would keep the future from logging it
@@ -206,13 +236,14 @@ class Client:
     ) -> TaskId[Any] | None:
         """Like `enqueue`, but writes the task to `spool_dir` and returns None if no broker responds.
 
-        It also spools while earlier tasks are pending, which preserves their order.
+        It also spools while earlier tasks are pending, which preserves their order. A task with files is never spooled.
         """
         task, spool = task_of_call(queue, type, payload, options), self._core.require_spool()
         if _intercept.current is not None:
             return self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
-        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody)
-        enqueued = spool.enqueue(part)
+        waiter = Waiter()
+        part = self._core.part(task.queue, task.type, task.payload, task.options, waiter)
+        enqueued = spool.enqueue(part) if part.inputs is None else self._ask(part, waiter)[0]
         if enqueued is None:
             return None
         return make_id(TaskId, enqueued, self, task._result, part)
@@ -250,6 +281,21 @@ class Client:
         """
         return awaited_result(self.wait_task(task, timeout), timeout, type)
 
+    @overload
+    def wait_all(self, tasks: Iterable[TaskId[T]], timeout: Seconds = ...) -> list[T]: ...
+    @overload
+    def wait_all(
+        self, tasks: Iterable[str], timeout: Seconds = ..., *, type: Any = ..., return_exceptions: bool = ...
+    ) -> list[Any]: ...
+    def wait_all(
+        self, tasks: Iterable[str], timeout: Seconds = 30.0, *, type: Any = Any, return_exceptions: bool = False
+    ) -> list[Any]:
+        """Returns the results in order once all tasks have finished, or raises `errors.DeadlineExceeded`.
+
+        It then raises the first error that `wait` would raise. With `return_exceptions`, errors replace their results.
+        """
+        return block_on(wait_all(self._core, BLOCKING, tasks, timeout, type, return_exceptions))
+
     def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
         return self._wait(task, self._core.deadline(timeout), False)
@@ -265,6 +311,20 @@ class Client:
         """A link at which anybody may read the task's result without a token, by default for 24 h."""
         return self._do(operations.result_link(task, lifetime))
 
+    def open_file(self, task: str, name: str, *, input: bool = False) -> FileReader:
+        """Opens the task's output file with this name, or else its input file. It does not wait for the task."""
+        channel = ClientChannel(self._core, BLOCKING)
+        return FileReader(block_on(Download.open(channel, file_operations.select(task, name, input))))
+
+    def download(self, task: str, name: str, destination: Destination, *, input: bool = False) -> File:
+        """Writes the file of `open_file` to a binary file object, or to a path, which it replaces atomically."""
+        channel = ClientChannel(self._core, BLOCKING)
+        return block_on(save(channel, file_operations.select(task, name, input), destination))
+
+    def file_link(self, task: str, name: str, *, input: bool = False, lifetime: Seconds | None = None) -> FileLink:
+        """Returns a signed URL that downloads the file of `open_file`, by default for 24 h."""
+        return self._do(file_operations.create_link(task, name, input, lifetime))
+
     def log(self, task: str, *, after: int = 0) -> models.TaskLog:
         """What its handlers logged, after a position that an earlier call gave."""
         return self._do(operations.log(task, after))
@@ -273,12 +333,12 @@ class Client:
         """Why the task is not running."""
         return self._do(operations.explain(task))
 
-    def list(self, queue: str, **filter: Unpack[TaskFilter]) -> Iterator[models.TaskInfo]:
-        """Tasks of a queue, fetched as you iterate. Without payloads, results and attempts."""
+    def list(self, queue: str | None = None, **filter: Unpack[TaskFilter]) -> Iterator[models.TaskInfo]:
+        """Tasks of a queue, or of all queues newest first, fetched as you iterate. Without payloads, results and attempts."""
         check_names(filter, {*TaskFilter.__annotations__, "page_size"}, "list")
         return self._list(queue, filter)
 
-    def _list(self, queue: str, filter: TaskFilter) -> Iterator[models.TaskInfo]:
+    def _list(self, queue: str | None, filter: TaskFilter) -> Iterator[models.TaskInfo]:
         token = ""
         while True:
             page = self.list_page(queue, page_token=token, **filter)
@@ -288,7 +348,7 @@ class Client:
                 return
 
     def list_page(
-        self, queue: str, *, page_size: int = 100, page_token: str = "", **filter: Unpack[TaskFilter]
+        self, queue: str | None = None, *, page_size: int = 100, page_token: str = "", **filter: Unpack[TaskFilter]
     ) -> models.Page[models.TaskInfo]:
         """One page of `list`. It may be short, even empty, and not the last."""
         return self._do(operations.list_page(queue, filter, page_size, page_token))

@@ -16,7 +16,11 @@ from penstock._checkpoint import Checkpoint, is_repeat
 from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._costs import checked_costs
+from penstock._files.handler import HandlerFiles
+from penstock._files.models import Destination, File, FileSource, StoredFile
+from penstock._files.readers import AsyncFileReader, FileReader
 from penstock._models import TaskParent
+from penstock._modes.mode import block_on
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import POSITIONAL_HEADER, EnqueueOptions
 from penstock._outcome import Cancelled, Limits, TooManyFollowUps
@@ -57,6 +61,9 @@ class Reporter(Protocol):
 
     def step_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
         """Starts a call of WorkflowService. `done` receives the serialized response or an Error, on any thread."""
+
+    def file_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
+        """Like `step_call`, for FileService."""
 
     def attempts_reset(self, run: Any) -> None:
         """The run has stored a new step, so the broker counts it as the first attempt."""
@@ -206,6 +213,41 @@ class Context:
     def variables(self) -> contextvars.Context:
         """A copy of the task's context variables. A batch handler finds here what middleware has set for this task."""
         return self._variables.copy() if hasattr(self, "_variables") else contextvars.copy_context()
+
+    # Files.
+
+    @property
+    def files(self) -> Mapping[str, File]:
+        """The input files by name."""
+        return {file.name: read(File, file) for file in self._delivery.spec.files}
+
+    def open(self, file: str | StoredFile) -> FileReader:
+        """Opens an input file by its name, or a `File` that this task or one of its children has attached."""
+        return FileReader(block_on(HandlerFiles.blocking(self, "open").open(file)))
+
+    def download(self, file: str | StoredFile, destination: Destination) -> File:
+        """Writes the file of `open` to a binary file object, or to a path, which it replaces atomically."""
+        return block_on(HandlerFiles.blocking(self, "download").download(file, destination))
+
+    def attach(self, name: str, source: FileSource, content_type: str | None = None) -> File:
+        """Stores an output file, which is published when the task completes. A `str` is a path."""
+        return block_on(HandlerFiles.blocking(self, "attach").attach(name, source, content_type))
+
+    async def aopen(self, file: str | StoredFile) -> AsyncFileReader:
+        """`open` for async handlers."""
+        return AsyncFileReader(await HandlerFiles.awaiting(self).open(file))
+
+    async def adownload(self, file: str | StoredFile, destination: Destination) -> File:
+        """`download` for async handlers."""
+        return await HandlerFiles.awaiting(self).download(file, destination)
+
+    async def aattach(self, name: str, source: FileSource, content_type: str | None = None) -> File:
+        """`attach` for async handlers. It also takes an asynchronous reader or iterator."""
+        return await HandlerFiles.awaiting(self).attach(name, source, content_type)
+
+    def _blocks_other_handlers(self) -> bool:
+        """Whether the caller is on an event loop, unless a test helper has called a blocking handler there."""
+        return asyncio._get_running_loop() not in (None, getattr(self, "_blocked_loop", None))
 
     # Workflows.
 
@@ -386,12 +428,12 @@ class Context:
             self._tasks = []
         if len(self._tasks) >= _TASKS_MAX:
             raise TooManyFollowUps(
-                f"a handler can enqueue at most {_TASKS_MAX:,} tasks; let one of them enqueue the rest, or use a client"
+                f"a handler can enqueue at most {_TASKS_MAX:,} tasks; use context.step.map or client.enqueue_all"
             )
         if self._task_bytes + len(spec) > _TASK_BYTES_MAX:
             raise TooManyFollowUps(
-                f"a handler can enqueue at most {_TASK_BYTES_MAX:,} bytes of tasks; store large data elsewhere, or use a "
-                "client"
+                f"a handler can enqueue at most {_TASK_BYTES_MAX:,} bytes of tasks; use context.step.map or "
+                "client.enqueue_all, or pass large data in files"
             )
         self._task_bytes += len(spec)
         self._tasks.append(spec)

@@ -15,6 +15,8 @@ from penstock._calls import Calls
 from penstock._clock import monotonic
 from penstock._connection import Connection, Endpoint
 from penstock._enqueue import Enqueuer
+from penstock._files.inputs import Inputs
+from penstock._files.sources import Source, check_paths
 from penstock._frames import Part
 from penstock._new_task import NewTask as NewTask
 from penstock._options import EnqueueOptions, varint, without_timeout
@@ -103,35 +105,46 @@ class Core:
             raise _in_transaction(type, "await sync_to_async(penstock.django.enqueue_on_commit)")
 
     def part(self, queue: str, type: str, payload: Any, options: EnqueueOptions, done: Any) -> Part:
-        _check_transaction(type)
+        check_transaction(type)
         timeout: Any = None
         if "timeout" in options:
             timeout, options = options.get("timeout"), without_timeout(options)
         deadline = self.deadline(timeout)
         span = _tracing.EnqueueSpan(queue, 1) if _tracing.enabled else None
         try:
-            queue, type, data = _outgoing.write(queue, type, payload, options, span.headers if span else None)
+            queue, type, data, sources = _outgoing.write(queue, type, payload, options, span.headers if span else None)
+            inputs = None
+            if sources:
+                check_paths(sources)
+                inputs = Inputs({0: sources})
         except Exception as error:
             if span:
                 span.end(error)
             raise
         # The field `tasks` of EnqueueManyRequest.
         return Part(
-            b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done, (type,)
+            b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done, (type,), inputs
         )
 
     def part_of_many(self, tasks: list[NewTask], timeout: Seconds | None, done: Any) -> Part:
         if len(tasks) > 10_000:
-            raise InvalidArgument(f"tasks: must be at most 10,000 in a call, got {len(tasks):,}", field="tasks")
-        _check_transaction(tasks[0].type)
+            problem = f"must be at most 10,000 in a call, got {len(tasks):,}"
+            raise InvalidArgument(f"tasks: {problem}; use client.enqueue_all, which splits them", field="tasks")
+        check_transaction(tasks[0].type)
         parts: list[bytes] = []
         queues: list[str] = []
         types: list[str] = []
+        files: dict[int, list[Source]] = {}
         span = _tracing.EnqueueSpan(tasks[0].queue, len(tasks)) if _tracing.enabled else None
         headers = span.headers if span else None
         try:
             for task in tasks:
-                queue, type_, data = _outgoing.write(task.queue, task.type, task.payload, task.options, headers)
+                queue, type_, data, sources = _outgoing.write(
+                    task.queue, task.type, task.payload, task.options, headers
+                )
+                if sources:
+                    check_paths(sources)
+                    files[len(queues)] = sources
                 parts += (b"\x12", varint(len(data)), data)
                 queues.append(queue)
                 types.append(type_)
@@ -142,7 +155,8 @@ class Core:
                 place = f"tasks[{len(queues)}]"
                 raise type(error)(f"{place}.{error}", field=f"{place}.{error.field}") from None
             raise
-        return Part(b"".join(parts), queues, self.deadline(timeout), span.before(done) if span else done, types)
+        done, inputs = span.before(done) if span else done, Inputs(files) if files else None
+        return Part(b"".join(parts), queues, self.deadline(timeout), done, types, inputs)
 
     def watched_enqueuer(self) -> Enqueuer:
         """For callers that may not wait for their response. It is flushed when the main thread ends."""
@@ -183,7 +197,7 @@ class Core:
             self.spool = self.spool.for_child(self._calls)
 
 
-def _check_transaction(type_: str) -> None:
+def check_transaction(type_: str) -> None:
     if not _django_connections.is_set_up() or _django_connections.enqueues_immediately.get():
         return
     if _django_connections.in_atomic_block():

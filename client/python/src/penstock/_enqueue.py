@@ -35,7 +35,7 @@ from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument,
 _log = logging.getLogger("penstock")
 ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
 # The broker remembers request ids for 10 minutes. Later it would store a repeated message once more.
-_SEND_AGAIN = 540.0
+SEND_AGAIN = 540.0
 # So many messages can be under way without a thread that waits for one of its tasks.
 _SENDERS = 2
 # Beyond this many lanes, calls wait for their quotas in the partition's messages.
@@ -235,7 +235,7 @@ class Enqueuer:
         if frame.request is None:
             request_id = os.urandom(16).hex().encode()
             frame.request = b"".join([b"\n", varint(len(request_id)), request_id, *[part.data for part in frame.parts]])
-            frame.last = monotonic() + _SEND_AGAIN
+            frame.last = monotonic() + SEND_AGAIN
         deadline = min(frame.deadline, frame.last)
         answer: Any
         try:
@@ -281,7 +281,7 @@ class Enqueuer:
         """A queue that is full must not keep back the tasks of others."""
         if frame.owner.lane is not None and error.limit == "quota.enqueue_rate":
             return False
-        return self._needs_lane(frame, error) or not (len(frame.parts) == 1 or _is_of_broker(error))
+        return self._needs_lane(frame, error) or not (len(frame.parts) == 1 or is_of_broker(error))
 
     def _needs_lane(self, frame: Frame, error: Error) -> bool:
         if frame.owner.lane is not None or not (error.limit or "").startswith("quota."):
@@ -415,6 +415,6 @@ def _is_of_later_queue(error: Error) -> bool:
     return isinstance(error, InvalidArgument) and field.endswith("].queue") and field != "tasks[0].queue"
 
 
-def _is_of_broker(error: Error) -> bool:
+def is_of_broker(error: Error) -> bool:
     """The limit is the whole broker's, so that no task would pass."""
     return (error.limit or "").startswith(("limits.", "disk."))

@@ -11,12 +11,15 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
-from penstock._status import is_in_doubt
+from penstock._status import is_in_doubt, with_size_advice
 from penstock.errors import Error
+
+if TYPE_CHECKING:
+    from penstock._files.inputs import Inputs
 
 # A message is full at this size; a larger call travels alone.
 _BYTES = 1 << 20
@@ -34,7 +37,7 @@ _OF_ALL = ("CANCELLED", "DEADLINE_EXCEEDED", "UNAUTHENTICATED", "UNAVAILABLE")
 class Part:
     """One call: tasks that are stored together or not at all."""
 
-    __slots__ = ("count", "data", "deadline", "done", "queues", "types")
+    __slots__ = ("count", "data", "deadline", "done", "inputs", "queues", "types")
 
     def __init__(
         self,
@@ -43,6 +46,7 @@ class Part:
         deadline: float,
         done: Callable[[Any], None],
         types: Sequence[str] = (),
+        inputs: Inputs | None = None,
     ) -> None:
         self.data = data  # the field `tasks` of EnqueueManyRequest, on the wire
         self.queues = queues  # of each task
@@ -50,6 +54,7 @@ class Part:
         self.count = len(queues)
         self.deadline = deadline
         self.done = done  # gets the results, or an Error
+        self.inputs = inputs  # files that `data` lacks until they are uploaded
 
     def spec(self, index: int) -> task_pb.TaskSpec:
         """A task as it was sent, after the enqueue middleware."""
@@ -143,6 +148,7 @@ class Frames:
                 self._max_bytes = _SAFE_BYTES
         if frame.count == 1:
             _of_one_task(error)
+        with_size_advice(error, frame.count)
         # Under new request ids, what may be stored already would be stored again.
         if len(frame.parts) == 1 or error.code in _OF_ALL or is_in_doubt(error):
             self.bytes -= frame.size

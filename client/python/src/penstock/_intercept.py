@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Protocol, TypeVar
 
 from penstock._proto import task_pb2 as task_pb
@@ -15,9 +15,10 @@ T = TypeVar("T")
 class Backend(Protocol):
     """Called on the caller's thread."""
 
-    def enqueue(self, specs: list[task_pb.TaskSpec]) -> list[pb.EnqueueResult]: ...
+    def enqueue(self, specs: list[task_pb.TaskSpec], uids: Sequence[str] = ()) -> list[pb.EnqueueResult]:
+        """With `uids`, the tasks are outbox rows, and calls can name them by these."""
 
-    async def aenqueue(self, specs: list[task_pb.TaskSpec]) -> list[pb.EnqueueResult]: ...
+    async def aenqueue(self, specs: list[task_pb.TaskSpec], uids: Sequence[str] = ()) -> list[pb.EnqueueResult]: ...
 
     async def before_wait(self, task_id: str) -> None:
         """Lets handlers run on the caller's event loop before an async client waits for the task."""

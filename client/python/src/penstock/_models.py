@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Generic, Literal, TypeVar
 
 from penstock import _payload
+from penstock._files.models import File
 from penstock.errors import PermissionDenied
 
 TaskState = Literal["scheduled", "blocked", "available", "running", "retryable", "completed", "cancelled", "dead"]
@@ -142,6 +143,9 @@ class TaskInfo:
     release: str = ""
     """The release to which a durable handler is pinned."""
     stop: WorkflowStop | None = None
+    files: list[File] = field(default_factory=list)
+    """The output files of a completed task."""
+    input_files: list[File] = field(default_factory=list, metadata={"source": "spec.files"})
     _listed_error: TaskError | None = field(default=None, repr=False, metadata={"source": "last_error"})
 
     @property

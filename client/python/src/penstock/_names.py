@@ -41,7 +41,7 @@ _ADVICE = {
     "acks_late": "a task is always acknowledged after its handler returns",
     "rate_limit": "use client.throttles.upsert(name, types=[...], rate=...) instead",
     **dict.fromkeys(
-        ("step_name", "depends_on", "when", "allow_failure", "max_failures"),
+        ("step_name", "depends_on", "when", "allow_failure", "max_failures", "files_from"),
         "it applies only to a step of a graph, as in workflow.add(task.options(...))",
     ),
 }

@@ -92,17 +92,18 @@ def fill_filter(message: Any, queue: str, filter: Mapping[str, Any], options: It
             assign(message, name, value)
 
 
-def require_values(filter: Mapping[str, Any], names: Iterable[str]) -> None:
+def require_values(filter: Mapping[str, Any], names: Iterable[str], scope: str = "the queue") -> None:
     """An empty condition would match every task."""
     for name in names:
         if name in filter and filter[name] in (None, ""):
-            problem = f"is {filter[name]!r}; give it a value, or omit it to match all tasks of the queue"
+            problem = f"is {filter[name]!r}; give it a value, or omit it to match all tasks of {scope}"
             raise InvalidArgument(f"{name}: {problem}", field=name)
 
 
 GET_WORKFLOW = Method("WorkflowService/GetWorkflow", workflow_pb.GetWorkflowResponse)
 GET = Method("TaskService/GetTask", pb.GetTaskResponse)
 _LIST = Method("TaskService/ListTasks", pb.ListTasksResponse)
+_SEARCH = Method("TaskService/SearchTasks", pb.SearchTasksResponse)
 _LINK = Method("TaskService/CreateResultLink", pb.CreateResultLinkResponse)
 _LOG = Method("TaskService/ListTaskLogLines", pb.ListTaskLogLinesResponse)
 EXPLAIN = Method("TaskService/ExplainTask", pb.ExplainTaskResponse)
@@ -118,16 +119,21 @@ def get(task: str, include_payload: bool) -> Operation[models.TaskInfo]:
 
 
 def list_page(
-    queue: str, filter: Mapping[str, Any], page_size: int, page_token: str
+    queue: str | None, filter: Mapping[str, Any], page_size: int, page_token: str
 ) -> Operation[models.Page[models.TaskInfo]]:
-    request = pb.ListTasksRequest(page_token=page_token, include_last_error=True)
+    request: pb.ListTasksRequest | pb.SearchTasksRequest
+    if queue is None:
+        require_values(filter, ["group"], "all queues")
+        request = pb.SearchTasksRequest(page_token=page_token)
+    else:
+        request = pb.ListTasksRequest(page_token=page_token, include_last_error=True)
     assign(request, "page_size", page_size)
-    fill_filter(request.filter, queue, filter, ("page_size", "page_token"))
+    fill_filter(request.filter, queue or "", filter, ("page_size", "page_token"))
 
-    def read_page(response: pb.ListTasksResponse) -> models.Page[models.TaskInfo]:
+    def read_page(response: pb.ListTasksResponse | pb.SearchTasksResponse) -> models.Page[models.TaskInfo]:
         return models.Page([read(models.TaskInfo, task) for task in response.tasks], response.next_page_token)
 
-    return Operation(_LIST, request, read_page)
+    return Operation(_SEARCH if queue is None else _LIST, request, read_page)
 
 
 def result_link(task: str, lifetime: Seconds | None) -> Operation[models.ResultLink]:

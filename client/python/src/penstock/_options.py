@@ -13,6 +13,8 @@ from penstock._cache.policy import CachePolicy, fill_cache, sort_arguments
 from penstock._codecs.untyped import dumps_if_plain
 from penstock._convert import assign
 from penstock._costs import checked_costs, normalize_costs
+from penstock._files.models import FileSource
+from penstock._files.sources import add_files, parse_files, require_stored
 from penstock._names import check_names
 from penstock._proto import task_pb2 as task_pb
 from penstock._times import Seconds, set_duration, to_seconds
@@ -87,6 +89,8 @@ class EnqueueOptions(CommonOptions, total=False):
     signal: str | tuple[str, Any] | tuple[str, Any, Any] | None
     """A signal's name, `(name, value)` or `(name, value, type)`. It goes to the new task, or to the holder of
     `unique_key`. If the holder completes or dies without reading it, this task is enqueued."""
+    files: Mapping[str, FileSource] | None
+    """Input files by name. A source is a path, bytes, a binary file object, an iterator of bytes or a `File`."""
 
 
 class CallOptions(EnqueueOptions, total=False):
@@ -123,6 +127,10 @@ _RANGES = {
 OPTION_NAMES = frozenset(EnqueueOptions.__annotations__)
 # The internal option that holds the `Graph` of a workflow, so that every copy of its task keeps it.
 GRAPH = "_graph"
+_NO_UPLOAD = (
+    "must be a penstock.File here; for a step of a graph, pass the source in the files of the workflow's enqueue, and "
+    "set files_from=[workflow.input]"
+)
 
 
 POSITIONAL_HEADER = "penstock-positional"
@@ -172,6 +180,8 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
                 spec.unique_key.scope = task_pb.UNIQUE_SCOPE_WAITING
         elif name == "cache":
             fill_cache(spec, value)
+        elif name == "files":  # an enqueue uploads its own before this
+            add_files(spec, require_stored(parse_files(value), _NO_UPLOAD))
         elif name == "signal":
             _fill_signal(spec.signal, value)
         elif name == "named_costs" or (name == "cost" and isinstance(value, Mapping)):

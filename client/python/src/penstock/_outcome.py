@@ -7,7 +7,7 @@ from typing import Any, Literal, get_args
 
 from penstock._names import suggest_names
 from penstock._times import Seconds, to_seconds
-from penstock.errors import InvalidArgument, ResourceExhausted
+from penstock.errors import InvalidArgument, NotFound, ResourceExhausted
 
 CoolScope = Literal["queue", "type", "group", "key"]
 
@@ -39,7 +39,7 @@ class Limits:
         if len(data) > most:
             raise InvalidArgument(
                 f"checkpoint: must be at most {most:,} bytes (the broker's {limit}), got {len(data):,}; store it "
-                "elsewhere and save its location",
+                "with context.attach, and save the File",
                 field="checkpoint",
                 limit=limit,
             )
@@ -202,6 +202,14 @@ class OutputRejected(ResourceExhausted):
     """An item or the stream exceeds a limit. Rejects the task unless the handler catches it."""
 
 
+class FileRejected(InvalidArgument):
+    """A file is too large, or has an invalid name. Rejects the task unless the handler catches it."""
+
+
+class MissingFile(NotFound):
+    """The task does not have this file. Rejects the task unless the handler catches it."""
+
+
 class UnstorableResult(Reject):
     """Shows middleware that the handler has returned a result that cannot be stored."""
 
@@ -214,7 +222,7 @@ class UnstorableResult(Reject):
 def too_large(what: str, size: int, limits: Limits, limit: str) -> Outcome:
     message = (
         f"{what} has {size:,} bytes, but the broker's limits.{limit} allows {getattr(limits, limit):,}; "
-        "store large data elsewhere and pass its location"
+        "use context.attach to store large data as a file"
     )
     return Outcome("reject", error_type="result too large", message=message, surprise=True)
 

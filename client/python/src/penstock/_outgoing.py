@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, cast
 
 from penstock import _tracing
+from penstock._files.sources import ATTACH_FIRST, Source, parse_files, require_stored, with_files
 from penstock._new_task import NewTask
 from penstock._options import GRAPH, EnqueueOptions, keep_positional, write_task
 from penstock.errors import InvalidArgument
@@ -30,12 +31,20 @@ def on_enqueue(middleware: EnqueueMiddleware) -> EnqueueMiddleware:
 
 def write(
     queue: str, type: str, payload: Any, options: EnqueueOptions, trace: Mapping[str, str] | None
-) -> tuple[str, str, bytes]:
-    """Returns the queue and the type, which middleware may have changed, and the serialized TaskSpec."""
+) -> tuple[str, str, bytes, list[Source] | None]:
+    """Returns the queue and the type, which middleware may have changed, the serialized TaskSpec, and its files.
+
+    The caller must add the files to the TaskSpec.
+    """
     if _middleware:
         task = _apply_middleware(NewTask(queue, type, payload, **options))
         queue, type, payload, options = task.queue, task.type, task.payload, task.options
-    return queue, type, write_task(queue, type, payload, _tracing.with_headers(options, trace) if trace else options)
+    sources = None
+    if "files" in options and options["files"] is not None:
+        sources, options = parse_files(options["files"]), {**options, "files": None}
+    if trace:
+        options = _tracing.with_headers(options, trace)
+    return queue, type, write_task(queue, type, payload, options), sources
 
 
 def _apply_middleware(task: NewTask) -> NewTask:
@@ -49,6 +58,8 @@ def _apply_middleware(task: NewTask) -> NewTask:
         options["cache"] = cache.copy()
     if isinstance(costs := options.get("named_costs"), dict):
         options["named_costs"] = costs.copy()
+    if isinstance(files := options.get("files"), dict):
+        options["files"] = files.copy()
     graph = cast("dict[str, Any]", options).pop(GRAPH, None)
     for middleware in _middleware:
         task = middleware(task)
@@ -67,4 +78,5 @@ def write_follow_up(task: NewTask) -> bytes:
     if task.options.get("signal") is not None:
         raise InvalidArgument("signal: is not allowed in a follow-up or child task; use a client", field="signal")
     trace = _tracing.current_headers() if _tracing.enabled else None
-    return write(task.queue, task.type, task.payload, task.options, trace)[2]
+    _, _, spec, sources = write(task.queue, task.type, task.payload, task.options, trace)
+    return with_files(spec, require_stored(sources, ATTACH_FIRST)) if sources else spec

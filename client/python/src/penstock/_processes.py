@@ -263,7 +263,7 @@ class _Process:
                 kind, values = self._receive()
                 if kind == "ended":
                     return Outcome.unpack(values[0]), values[1], values[2]
-                if kind == "step_call":
+                if kind in ("step_call", "file_call"):
                     method, request, call_id = values
                     values = (method, request, functools.partial(self._replies.send, call_id))
                 elif kind == "checkpoint":

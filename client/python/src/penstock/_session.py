@@ -24,6 +24,7 @@ from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._context import Context
 from penstock._executor import Executor, Write
+from penstock._files.channel import lacks_space
 from penstock._gevent import start_daemon
 from penstock._health import Health
 from penstock._hooks import FailureHooks
@@ -516,6 +517,9 @@ class Session:
 
     def step_call(self, run: Run, method: str, request: bytes, done: Done) -> None:
         call_broker(self._step_calls, f"WorkflowService/{method}", request, done, lambda: run.ours)
+
+    def file_call(self, run: Run, method: str, request: bytes, done: Done) -> None:
+        call_broker(self._step_calls, f"FileService/{method}", request, done, lambda: run.ours, lacks_space)
 
     def attempts_reset(self, run: Run) -> None:
         run.is_last = run.delivery.max_attempts == 1

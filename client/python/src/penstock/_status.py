@@ -129,6 +129,19 @@ def of_one_task(error: errors.Error) -> errors.Error:
     return error
 
 
+def with_size_advice(error: errors.Error, tasks: int) -> errors.Error:
+    """Names this library's remedy in the error of an enqueue that is too large. It changes the error itself."""
+    advice = ""
+    if error.limit == "limits.message" and tasks > 1:
+        advice = "use client.enqueue_all, which splits any number of tasks"
+    elif error.limit == "limits.message" or "(limits.payload)" in error.message:
+        advice = "in Python, pass large data in files={name: source}"
+    if advice and advice not in error.message:
+        error.message = f"{error.message}; {advice}"
+        error.args = (error.message,)
+    return error
+
+
 def is_refused_for_now(error: errors.Error) -> bool:
     """The broker is busy, has done nothing, and says when to come again."""
     return isinstance(error, errors.ResourceExhausted) and error.retry_after is not None
@@ -144,3 +157,9 @@ def in_doubt(error: errors.Error) -> errors.Error:
 
 def is_in_doubt(error: errors.Error) -> bool:
     return error.message.endswith(_IN_DOUBT)
+
+
+def is_definite(error: errors.Error) -> bool:
+    """Whether the call that has ended with this error was rejected, and so has changed nothing."""
+    unknown = ("CANCELLED", "DATA_LOSS", "DEADLINE_EXCEEDED", "UNAVAILABLE", "UNKNOWN")
+    return error.code not in unknown and not is_in_doubt(error)

@@ -51,6 +51,9 @@ class Task(Generic[P, R]):
         options: EnqueueOptions,
     ) -> None:
         check_names(options, _DECORATOR_OPTIONS, f"task {type}")
+        if options.get("files") is not None:
+            problem = f"are not allowed in the definition of {type}; set them per call with options(files=...)"
+            raise InvalidArgument(f"files: {problem}", field="files")
         functools.update_wrapper(self, function)
         self.type = type
         self._definition = self  # copies keep the original
@@ -114,6 +117,8 @@ class Task(Generic[P, R]):
         copy = self._copy()
         if isinstance(options.get("depends_on"), Iterator):
             options["depends_on"] = list(options["depends_on"])
+        if isinstance(options.get("files_from"), Iterator):
+            options["files_from"] = list(options["files_from"])
         copy._set_options(override(self._options, options))
         if queue is not None:
             name = check_name(queue, "queue")

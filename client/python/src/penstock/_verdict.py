@@ -12,6 +12,8 @@ from penstock._handlers import Handler, _NewerPayload, _WrongPayload
 from penstock._outcome import (
     Cancelled,
     Decision,
+    FileRejected,
+    MissingFile,
     Outcome,
     OutputRejected,
     Reject,
@@ -28,7 +30,7 @@ from penstock._outcome import (
 from penstock._workflows import stops
 from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
 
-_REJECTIONS = (Reject, OutputRejected, TooManyFollowUps, UndecodableValue)
+_REJECTIONS = (Reject, FileRejected, MissingFile, OutputRejected, TooManyFollowUps, UndecodableValue)
 _CONTENT_TYPE_MAX = 128
 # For each frame and each message in a traceback, so that no message displaces the frames.
 _TRACE_PART_MAX = 2 << 10

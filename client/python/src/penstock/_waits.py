@@ -6,8 +6,9 @@ that are many have connections of their own.
 
 from __future__ import annotations
 
+import contextlib
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from penstock import _models as models
@@ -22,7 +23,7 @@ from penstock.errors import DeadlineExceeded, Error, TaskCancelled, TaskDead
 
 WAIT = Method("TaskService/WaitTask", pb.WaitTaskResponse)
 # One call lasts at most this long; then it is made again.
-_PIECE = 600.0
+PIECE = 600.0
 # What the broker has for its answer when the time is up.
 _ANSWER = 5.0
 _WAITS_PER_CONNECTION = 500
@@ -55,6 +56,15 @@ class Waits:
         """Reserves room for one other long call. Call the returned function once, when it has ended."""
         index = self._begin()
         return self._calls[index].connection, lambda: self._end(index)
+
+    @contextlib.contextmanager
+    def reserved_calls(self) -> Iterator[Calls]:
+        """Reserves room for one long unary call at a time."""
+        index = self._begin()
+        try:
+            yield self._calls[index]
+        finally:
+            self._end(index)
 
     def ask(self, task: str, task_type: str, deadline: float, until_failure: bool) -> models.TaskInfo:
         """The task when it is finished or the deadline has passed, or with `until_failure` after a failed attempt."""
@@ -101,7 +111,7 @@ def call_timeout(deadline: float) -> float:
 def _piece(task: str, task_type: str, deadline: float, until_failure: bool) -> tuple[bytes, float]:
     """The next call of a wait, and its own deadline."""
     now = monotonic()
-    seconds = min(max(deadline - now, 0.0), _PIECE)
+    seconds = min(max(deadline - now, 0.0), PIECE)
     request = pb.WaitTaskRequest(task_id=task, type=task_type, until_failure=until_failure)
     request.timeout.seconds, request.timeout.nanos = int(seconds), int(seconds % 1 * 1e9)
     return request.SerializeToString(), now + seconds + _ANSWER

@@ -21,6 +21,7 @@ __all__ = [
     "InvalidArgument",
     "NotFound",
     "OutOfRange",
+    "PartialEnqueue",
     "PayloadError",
     "PermissionDenied",
     "ResourceExhausted",
@@ -144,7 +145,7 @@ class Unimplemented(Error):
 
 
 class DataLoss(Error):
-    """The broker cannot read a stored record, or the result of a completed task is unavailable."""
+    """The broker cannot read a stored record, a file is corrupt, or the result of a completed task is unavailable."""
 
     code = "DATA_LOSS"
 
@@ -173,6 +174,17 @@ class TaskCancelled(Error):
     def __init__(self, message: str, task: TaskInfo) -> None:
         super().__init__(message)
         self.task = task
+
+
+class PartialEnqueue(Error):
+    """`enqueue_all` has stopped early. `__cause__` is the reason, whose `code` this error has."""
+
+    def __init__(self, message: str, stored: list[Any], unknown: int) -> None:
+        super().__init__(message)
+        self.stored = stored
+        """The IDs of the first tasks, which are stored."""
+        self.unknown = unknown
+        """How many tasks after those may be stored, because the broker did not respond. No later task is stored."""
 
 
 class WorkerStuck(Error):

@@ -8,6 +8,7 @@ from penstock import _outgoing
 from penstock._cache.policy import CachePolicy
 from penstock._calls import Method
 from penstock._convert import assign
+from penstock._files.sources import add_files, require_stored
 from penstock._frames import Part
 from penstock._new_task import NewTask, require_new_task
 from penstock._operations import Operation
@@ -53,8 +54,10 @@ def _invalidations_of(task: NewTask) -> list[pb.InvalidateCacheRequest]:
 
     def request_for(payload: object) -> pb.InvalidateCacheRequest:
         request = pb.InvalidateCacheRequest()
-        request.queue, _, spec = _outgoing.write(task.queue, task.type, payload, options, None)
+        request.queue, _, spec, sources = _outgoing.write(task.queue, task.type, payload, options, None)
         request.task.MergeFromString(spec)
+        advice = "must be a penstock.File here; invalidate the result with its queue and key=task.cache.key"
+        add_files(request.task, require_stored(sources or (), advice))
         return request
 
     if task._signature is None or task.options.get("cache"):

@@ -13,7 +13,7 @@ from penstock._frames import nobody
 from penstock._models import TaskInfo
 from penstock._new_task import NewTask
 from penstock._proto import task_service_pb2 as pb
-from penstock._status import of_one_task
+from penstock._status import of_one_task, with_size_advice
 from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded, Error, NotFound
 
@@ -29,12 +29,18 @@ def fetch(client: Client | AsyncClient, task: NewTask, deadline: float) -> Steps
     part = client._core.part(task.queue, task.type, task.payload, task.options, nobody)
     part.deadline = min(deadline, part.deadline)
     try:
+        if part.inputs is not None:
+            started = monotonic()
+            yield lambda: client._upload(part)
+            deadline += monotonic() - started
         if client._core.spool is not None:
             yield lambda: client._follow_spool(part)
         enqueued = yield lambda: client._do(operations.enqueue(part), part.deadline - monotonic())
     except Error as error:
         part.done(error)
-        raise of_one_task(error) from None
+        if part.inputs is not None:
+            part.inputs.discard_soon(error)
+        raise with_size_advice(of_one_task(error), 1) from None
     part.done([enqueued])
     return (yield from resolve(client, part.queues[0], enqueued.task_id, enqueued.cache, task._result, deadline))
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from penstock._codecs.base import Codec, reject
 from penstock._codecs.untyped import to_plain
+from penstock._files.models import File
 from penstock.errors import PayloadError
 
 _SCALARS = frozenset((str, int, float, bool, type(None)))
@@ -76,7 +77,7 @@ def _reject_changed_part(value: Any, place: str, parents: tuple[int, ...]) -> No
     elif isinstance(value, list | tuple):
         for index, item in enumerate(value):
             _reject_changed_part(item, f"{place}[{index}]", (*parents, id(value)))
-    elif kind not in _SCALARS:
+    elif kind not in _SCALARS and kind is not File:  # every call that takes a File also takes its JSON form
         # This raises the better error for a value that has no JSON form at all.
         plain = "" if isinstance(value, datetime.datetime) else to_plain(value, place)
         if type(plain) not in _SCALARS or plain != value:

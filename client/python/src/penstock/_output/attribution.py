@@ -39,7 +39,7 @@ class Attribution:
             return False
         return not (task is context or (isinstance(task, list) and context in task))
 
-    def infer_body(self) -> Body | None:
+    def infer_body(self, action: str = "emit", thing: str = "item") -> Body | None:
         """Returns the body that an item belongs to, or raises if that is unknown."""
         if not self.is_unassigned():
             return None
@@ -49,6 +49,6 @@ class Attribution:
             if older_threads is not None and threading.current_thread() not in older_threads:
                 return body
         raise FailedPrecondition(
-            "cannot emit from this thread while a step runs, because the item's step is unknown; start the work with "
-            "asyncio.to_thread or pool.submit(contextvars.copy_context().run, function)"
+            f"cannot {action} from this thread while a step runs, because the {thing}'s step is unknown; start the work "
+            "with asyncio.to_thread or pool.submit(contextvars.copy_context().run, function)"
         )

@@ -49,7 +49,7 @@ def _check_sizes(spec: task_pb.TaskSpec) -> None:
         _reject("tags", f"must be at most 16, got {len(spec.tags)}")
     for tag in spec.tags:
         _check_size("tags", tag.encode(), 1, 128)
-    _check_size("payload", spec.payload, 0, 16 << 20)
+    _check_size("payload", spec.payload, 0, 16 << 20, "; pass large data in files={name: source}")
     _check_size("key", spec.key.encode(), 0, 256)
     _check_size("group", spec.group.encode(), 0, 256)
     if spec.HasField("unique_key"):
@@ -88,9 +88,9 @@ def _seconds(value: Any) -> float:
     return float(value.seconds + value.nanos / 1e9)
 
 
-def _check_size(field: str, value: bytes, low: int, high: int) -> None:
+def _check_size(field: str, value: bytes, low: int, high: int, advice: str = "") -> None:
     if not low <= len(value) <= high:
-        _reject(field, f"must have {low} to {high:,} bytes, got {len(value):,}")
+        _reject(field, f"must have {low} to {high:,} bytes, got {len(value):,}{advice}")
 
 
 def _reject(field: str, problem: str) -> NoReturn:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import importlib
+import itertools
 import re
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from typing import Any
 
@@ -14,7 +16,10 @@ _TABLE = re.compile(r"([A-Za-z_][A-Za-z0-9_]{0,62}\.)?[A-Za-z_][A-Za-z0-9_]{0,55
 # Drivers are identified by their top-level package.
 _MYSQL = {"MySQLdb", "pymysql"}
 _DRIVERS = {"django", "sqlalchemy", "psycopg", "psycopg2", "asyncpg", "sqlite3", *_MYSQL}
-_PLACEHOLDERS = {"sqlite3": "?, ?, ?, ?, ?", "asyncpg": "$1, $2, $3, $4, $5"}
+_PLACEHOLDERS = {"sqlite3": "?", "asyncpg": "${}"}
+# Old versions of SQLite allow 999 parameters. MySQL's packets may be limited to 4 MiB, and escapes double a payload.
+_ROWS_MAX = 999 // len(OutboxRow._fields)
+_BYTES_MAX = 1 << 20
 _NO_SUCH_SAVEPOINT = 1305  # MySQL's ER_SP_DOES_NOT_EXIST
 
 
@@ -31,16 +36,20 @@ class Writer:
         self.is_async = self._driver == "asyncpg" or base.__name__.lower().startswith("async")
         self.django_connection: Any = getattr(tx, "db", tx) if self._driver == "django" else None
 
-    def insert(self, row: OutboxRow) -> Any:
-        """Returns an awaitable if `is_async`."""
+    def insert(self, rows: list[OutboxRow]) -> Any:
+        """Executes one statement. Returns an awaitable if `is_async`."""
         if self._driver == "sqlalchemy":
-            return self._tx.execute(self._sqlalchemy_table().insert(), row._asdict())
+            insert = self._sqlalchemy_table().insert()
+            if len(rows) == 1:  # SQLAlchemy caches only this form
+                return self._tx.execute(insert, rows[0]._asdict())
+            return self._tx.execute(insert.values([row._asdict() for row in rows]))
+        statement, values = self._statement(len(rows)), tuple(itertools.chain.from_iterable(rows))
         if self._driver == "asyncpg":
-            return self._tx.execute(self._statement(), *row)
+            return self._tx.execute(statement, *values)
         if hasattr(self._tx, "execute"):
-            return self._tx.execute(self._statement(), tuple(row))
+            return self._tx.execute(statement, values)
         with closing(self._tx.cursor()) as cursor:
-            return cursor.execute(self._statement(), tuple(row))
+            return cursor.execute(statement, values)
 
     def autocommits(self) -> bool:
         """Whether the driver shows that an insert would be committed on its own."""
@@ -57,11 +66,14 @@ class Writer:
         tx = self._tx if hasattr(self._tx, "run_sync") else self._tx()  # a scoped session
         return bool(await tx.run_sync(_sqlalchemy_autocommits))
 
-    def _statement(self) -> str:
+    def _statement(self, rows: int) -> str:
         quote = "`" if self._driver in _MYSQL or getattr(self.django_connection, "vendor", "") == "mysql" else '"'
         table = ".".join(f"{quote}{part}{quote}" for part in self._table.split("."))
-        placeholders = _PLACEHOLDERS.get(self._driver, "%s, %s, %s, %s, %s")
-        return f"INSERT INTO {table} (uid, queue, type, payload, options) VALUES ({placeholders})"
+        placeholders = map(_PLACEHOLDERS.get(self._driver, "%s").format, itertools.count(1))
+        values = ", ".join(
+            f"({', '.join(itertools.islice(placeholders, len(OutboxRow._fields)))})" for _ in range(rows)
+        )
+        return f"INSERT INTO {table} (uid, queue, type, payload, options) VALUES {values}"
 
     def _sqlalchemy_table(self) -> Any:
         sql = importlib.import_module("sqlalchemy")
@@ -70,6 +82,21 @@ class Writer:
             sql.column(field, sql.LargeBinary if field == "payload" else sql.Text) for field in OutboxRow._fields
         ]
         return sql.table(name, *columns, schema=schema or None)
+
+
+def split_rows(rows: Iterable[OutboxRow]) -> Iterator[list[OutboxRow]]:
+    """Yields the rows of each statement."""
+    chunk: list[OutboxRow] = []
+    size = 0
+    for row in rows:
+        row_size = sum(map(len, row))
+        if chunk and (len(chunk) == _ROWS_MAX or size + row_size > _BYTES_MAX):
+            yield chunk
+            chunk, size = [], 0
+        chunk.append(row)
+        size += row_size
+    if chunk:
+        yield chunk
 
 
 def _autocommits(connection: Any) -> bool:

@@ -7,24 +7,16 @@ import contextvars
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from concurrent.futures import Future
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 from penstock import _django_connections
 from penstock._context import Context
+from penstock._modes.mode import block_on
 from penstock._outcome import Cancelled
 from penstock._workflows.call import Branch
 from penstock._workflows.runtime import Runtime, timed_out
 
 T = TypeVar("T")
-
-
-def block_on(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Runs a method of `Blocking`, which never yields to an event loop."""
-    try:
-        coroutine.send(None)
-    except StopIteration as finished:
-        return cast(T, finished.value)
-    raise AssertionError("a blocking step yielded")
 
 
 def wait_unless_cancelled(context: Context, future: Future[Any]) -> None:

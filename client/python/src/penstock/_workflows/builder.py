@@ -171,9 +171,9 @@ class Workflow:
         if step.name in self._steps:
             raise InvalidArgument(f"name: the workflow already has a step {step.name!r}; choose another", field="name")
         for option, value in options.items():
-            if option == "depends_on":
+            if option in ("depends_on", "files_from"):
                 if isinstance(value, str | Step):
-                    raise TypeError(f"depends_on: must be a list, as in [{value!r}]")
+                    raise TypeError(f"{option}: must be a list, as in [{value!r}]")
                 value = [each if isinstance(each, str) else self._name_of(each, option) for each in value]
             assign(step, option, value)
         if (step.allow_failure or options.get("when") == "failure") and result is not Any and not _is_binary(result):

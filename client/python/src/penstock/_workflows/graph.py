@@ -48,6 +48,8 @@ class StepOptions(TypedDict, total=False):
 
     depends_on: Iterable[Step[Any] | str]
     """The steps that must end first, besides those among the arguments."""
+    files_from: Iterable[Step[Any] | str]
+    """The steps whose output files become its input files. The workflow's `input` stands for its own input files."""
     when: When
     """Default `success`. A step whose condition is not met is skipped."""
     allow_failure: bool

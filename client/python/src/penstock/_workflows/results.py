@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
+from penstock._modes.mode import block_on
 from penstock._proto import workflow_service_pb2 as pb
-from penstock._workflows.blocking import block_on
 from penstock._workflows.exceptions import ChildFailed
 from penstock._workflows.runtime import Runtime
 

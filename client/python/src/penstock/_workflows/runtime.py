@@ -18,7 +18,19 @@ from penstock._codecs.hazards import Dropped, dropped_fields
 from penstock._convert import read
 from penstock._models import TaskError
 from penstock._new_task import NewTask
-from penstock._outcome import Cancelled, Decision, OutputRejected, Reject, Release, Result, Retry, Snooze, too_large
+from penstock._outcome import (
+    Cancelled,
+    Decision,
+    FileRejected,
+    MissingFile,
+    OutputRejected,
+    Reject,
+    Release,
+    Result,
+    Retry,
+    Snooze,
+    too_large,
+)
 from penstock._outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._signature import ReturnType
@@ -44,6 +56,7 @@ _NAME = re.compile(r"(?!\$)[^\x00-\x1f\x7f\ud800-\udfff]+")
 _NAME_BYTES_MAX = 256
 # How long a cancelled run still waits for the broker to store the result of a function, or a deferred task.
 _CANCEL_GRACE = 2.0
+_PERMANENT = (FileRejected, MissingFile, OutputRejected, UndecodableValue)
 _DONE: Future[None] = Future()
 _DONE.set_result(None)
 _OTHER_THREAD = (
@@ -81,10 +94,8 @@ def timed_out(name: str, seconds: float) -> TimeoutError:
 
 def _is_retryable(error: BaseException) -> bool:
     if isinstance(error, BaseExceptionGroup):
-        return error.subgroup((Reject, UndecodableValue, OutputRejected)) is None and any(
-            map(_is_retryable, error.exceptions)
-        )
-    return isinstance(error, Retry) or not isinstance(error, Decision | UndecodableValue | OutputRejected)
+        return error.subgroup((Reject, *_PERMANENT)) is None and any(map(_is_retryable, error.exceptions))
+    return isinstance(error, Retry) or not isinstance(error, (Decision, *_PERMANENT))
 
 
 class Runtime(ABC):

@@ -7,13 +7,14 @@ from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 
 from penstock._context import Context
 from penstock._current import running
+from penstock._modes.mode import block_on
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask
 from penstock._outcome import Reject
 from penstock._task import Task
 from penstock._times import Seconds
 from penstock._workflows.awaiting import Awaiting
-from penstock._workflows.blocking import Blocking, block_on
+from penstock._workflows.blocking import Blocking
 from penstock._workflows.children import child_factory
 from penstock._workflows.models import Signal
 from penstock._workflows.results import AsyncMapResults, MapResults

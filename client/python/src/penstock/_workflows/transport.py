@@ -10,7 +10,7 @@ from multiprocessing.connection import Connection
 from typing import Any
 
 from penstock import _timer
-from penstock._calls import Calls, Done, Method
+from penstock._calls import Calls, Done, GivesUp, Method
 from penstock._clock import monotonic
 from penstock._status import is_refused_for_now
 from penstock.errors import DeadlineExceeded, Error, Unauthenticated, Unavailable
@@ -19,23 +19,23 @@ CALL_TIMEOUT = 30.0
 RETRY_DELAY = 0.5
 
 
-class _Unparsed:
+class Unparsed:
     FromString = bytes
 
 
-def call_broker(calls: Calls, path: str, request: bytes, done: Done, wanted: Callable[[], bool]) -> None:
+def call_broker(
+    calls: Calls, path: str, request: bytes, done: Done, wanted: Callable[[], bool], gives_up: GivesUp | None = None
+) -> None:
     """Retries an idempotent call through outages and token rotations for as long as its response is wanted."""
 
-    def send() -> None:
-        calls.start(Method(path, _Unparsed), request, monotonic() + CALL_TIMEOUT, on_response)
-
     def on_response(response: bytes | Error) -> None:
-        if isinstance(response, Error) and is_transient(response) and wanted():
-            _timer.call_at(monotonic() + RETRY_DELAY, send)
-        else:
+        is_final = not isinstance(response, Error) or not is_transient(response) or (gives_up and gives_up(response))
+        if is_final or not wanted():
             done(response)
+        else:
+            _timer.call_at(monotonic() + RETRY_DELAY, lambda: call_broker(calls, path, request, done, wanted, gives_up))
 
-    send()
+    calls.start(Method(path, Unparsed), request, monotonic() + CALL_TIMEOUT, on_response, gives_up)
 
 
 def is_transient(error: Error) -> bool:

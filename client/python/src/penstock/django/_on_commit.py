@@ -14,11 +14,17 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils.asyncio import async_unsafe
 
-from penstock import _intercept
+from penstock import _intercept, _tracing
 from penstock._client import Client
 from penstock._defaults import default_client
 from penstock._django_connections import enqueues_immediately
+from penstock._enqueue import Waiter
+from penstock._frames import Part
+from penstock._modes.mode import BLOCKING, block_on
 from penstock._new_task import NewTask
+from penstock._proto.task_pb2 import TaskSpec
+from penstock._proto.task_service_pb2 import EnqueueManyRequest
+from penstock._transactional.prepared import prepare, upload
 from penstock.errors import DeadlineExceeded, Error, ResourceExhausted, TaskDead, Unavailable
 
 _log = logging.getLogger("penstock.django")
@@ -35,13 +41,20 @@ def enqueue_on_commit(task: NewTask[Any], *, using: str | None = None, robust: b
 
     A rollback discards the task. `using` waits for that database only. With `robust`, a failed enqueue is logged
     instead of raised; the transaction stays committed either way. A client with a spool uses it while no broker responds.
+    Files are uploaded at once, because their sources may be gone at the commit.
     """
     if not isinstance(task, NewTask):
         raise TypeError(
             f"enqueue_on_commit expects task.with_args(...), workflow.build(...) or a penstock.NewTask, got {task!r}"
         )
-    task.write()  # an invalid task fails while the transaction can still roll back
-    enqueue = functools.partial(enqueue_committed, task._client, copy.deepcopy(task), robust)
+    # An invalid task fails while the transaction can still roll back.
+    if task.options.get("files"):
+        prepared = prepare(task, _tracing.current_headers() if _tracing.enabled else None)
+        block_on(upload([prepared], BLOCKING))
+        enqueue = functools.partial(enqueue_committed, task._client, prepared.spec, robust)
+    else:
+        task.write()
+        enqueue = functools.partial(enqueue_committed, task._client, copy.deepcopy(task), robust)
     databases = [connections[using]] if using is not None else connections.all(initialized_only=True)
     after_commit(databases, enqueue)
 
@@ -161,10 +174,12 @@ class OnCommit:
 
 
 @enqueue_immediately()  # another database may still have a transaction
-def enqueue_committed(client: Client | None, task: NewTask[Any], robust: bool, in_outage: bool) -> None:
+def enqueue_committed(client: Client | None, task: NewTask[Any] | TaskSpec, robust: bool, in_outage: bool) -> None:
     try:
         client = client or default_client()
-        if client._core.spool is not None:
+        if not isinstance(task, NewTask):
+            _send_prepared(client, task, min(_TIMEOUT_IN_OUTAGE, client._core.timeout) if in_outage else None)
+        elif client._core.spool is not None:
             client.enqueue_or_spool(task)
         elif in_outage:
             client.enqueue(task, timeout=min(_TIMEOUT_IN_OUTAGE, client._core.timeout))
@@ -176,3 +191,9 @@ def enqueue_committed(client: Client | None, task: NewTask[Any], robust: bool, i
         _log.error("enqueue failed after the commit queue=%s type=%s: %s", task.queue, task.type, error)
         if not (robust and isinstance(error, Error)):
             raise
+
+
+def _send_prepared(client: Client, spec: TaskSpec, timeout: float | None) -> None:
+    """For a task that has passed the middleware."""
+    waiter, data = Waiter(), EnqueueManyRequest(tasks=[spec]).SerializeToString()
+    client._ask(Part(data, (spec.queue,), client._core.deadline(timeout), waiter), waiter)

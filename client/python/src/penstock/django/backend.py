@@ -40,7 +40,14 @@ from penstock.errors import FailedPrecondition, InvalidArgument, NotFound, Permi
 
 __all__ = ["PenstockBackend"]
 
-_OPTIONS = EnqueueOptions.__annotations__.keys() - {"content_type", "delay", "keep_input", "priority", "run_time"}
+_OPTIONS = EnqueueOptions.__annotations__.keys() - {
+    "content_type",
+    "delay",
+    "files",
+    "keep_input",
+    "priority",
+    "run_time",
+}
 # Tasks by type. A name that comes from the broker is only looked up here, never imported.
 _tasks: dict[str, Task[..., Any]] = {}
 

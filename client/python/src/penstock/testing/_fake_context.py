@@ -8,6 +8,11 @@ from typing import Any, Unpack
 from penstock import _payload
 from penstock._checkpoint import Checkpoint
 from penstock._context import Context
+from penstock._files.handler import HandlerFiles
+from penstock._files.models import FileSource
+from penstock._files.sources import add_files, check_paths, parse_files
+from penstock._files.upload import Uploads
+from penstock._modes.mode import BLOCKING, block_on
 from penstock._names import suggest_names
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import EnqueueOptions, fill_spec
@@ -30,7 +35,7 @@ class FakeContext(Context):
     It keeps what the handler says. `cancel` asks the handler to stop.
     """
 
-    __slots__ = ("_recorded", "enqueued", "lines", "reports", "saved")
+    __slots__ = ("_files", "_recorded", "enqueued", "lines", "reports", "saved")
 
     def __init__(
         self,
@@ -45,6 +50,7 @@ class FakeContext(Context):
         key: str = "",
         group: str = "",
         tags: Iterable[str] = (),
+        files: Mapping[str, FileSource] | None = None,
     ) -> None:
         delivery = worker_pb.Delivery(task_id=id, attempt=attempt, max_attempts=max_attempts, fencing_token=attempt)
         delivery.spec.queue, delivery.spec.type = queue, type
@@ -54,6 +60,11 @@ class FakeContext(Context):
         reporter = _Nobody("FakeContext")
         super().__init__(delivery, reporter, task_pb.Task(task_id=id))
         self._recorded = reporter.outputs[id]
+        self._files = reporter.files
+        check_paths(sources := parse_files(files or {}))
+        add_files(delivery.spec, block_on(Uploads(HandlerFiles(self, BLOCKING)).store_all(queue, sources)))
+        self._files.claim(delivery.spec.files)
+        self._run.spec.CopyFrom(delivery.spec)
         self.reports: list[tuple[float, str]] = []
         """What `progress` was called with."""
         self.lines: list[str] = []
@@ -71,6 +82,14 @@ class FakeContext(Context):
     @property
     def reported_costs(self) -> dict[str, int]:
         return dict(self._recorded.costs)
+
+    @property
+    def attached(self) -> dict[str, bytes]:
+        """The contents of the output files by name."""
+        return {file.name: self._files.content(file) for file in self._files.outputs(self.id)}
+
+    def _blocks_other_handlers(self) -> bool:
+        return False
 
     def cancel(self, reason: CancelReason = "cancelled") -> None:
         self._cancel(reason)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
+import os
 from collections.abc import Mapping
 from typing import Any
 
@@ -11,8 +13,10 @@ from google.protobuf.text_format import MessageToString
 
 from penstock import _payload
 from penstock._costs import normalize_costs
+from penstock._files.models import File
+from penstock._files.sources import parse_files
 from penstock._new_task import NewTask
-from penstock._options import POSITIONAL_HEADER, fill_spec
+from penstock._options import POSITIONAL_HEADER, fill_spec, write_task
 from penstock._proto import task_pb2 as pb
 from penstock._task import Task
 from penstock.testing._store import DEFAULT_PRIORITY
@@ -22,8 +26,12 @@ class Pattern:
     """Matches tasks that have everything it specifies; they may have further options and headers."""
 
     def __init__(self, task: NewTask[Any] | Task[..., Any] | str, options: Mapping[str, Any]) -> None:
+        own_files = task.options if isinstance(task, NewTask) else task._options if isinstance(task, Task) else {}
+        files = options.get("files") or own_files.get("files") or {}
+        self._checksums = {source.name: _checksum(source.content) for source in parse_files(files)}
         if isinstance(task, NewTask):
-            self.spec = pb.TaskSpec.FromString(task.write())
+            spec = write_task(task.queue, task.type, task.payload, {**task.options, "files": None})
+            self.spec = pb.TaskSpec.FromString(spec)
             if POSITIONAL_HEADER in self.spec.headers:
                 del self.spec.headers[POSITIONAL_HEADER]
         elif isinstance(task, str):
@@ -37,15 +45,31 @@ class Pattern:
             own, defined = normalize_costs(task._options), normalize_costs(definition._options)
             fill_spec(
                 self.spec,
-                {name: value for name, value in own.items() if value != defined.get(name)},
+                {name: value for name, value in own.items() if name != "files" and value != defined.get(name)},
             )
         else:
             raise TypeError(f"expected task.with_args(...), a task function or the name of a task type, got {task!r}")
         self._has_payload = isinstance(task, NewTask)
-        fill_spec(self.spec, options)
+        fill_spec(self.spec, {**options, "files": None})
+
+    def describe(self) -> str:
+        return describe(self.spec) + "".join(f" file {name!r}" for name in self._checksums)
 
     def matches(self, spec: pb.TaskSpec) -> bool:
+        files = {file.name: file.sha256 for file in spec.files}
+        if not all(name in files and sha256 in (None, files[name]) for name, sha256 in self._checksums.items()):
+            return False
         return _contains(spec, self.spec) and (not self._has_payload or _arguments(spec) == _arguments(self.spec))
+
+
+def _checksum(content: object) -> str | None:
+    """None for a stream, which can be read only once, so that only its name is compared."""
+    if isinstance(content, File):
+        return content.sha256
+    if isinstance(content, str | os.PathLike):
+        with open(content, "rb") as file:
+            return hashlib.file_digest(file, "sha256").hexdigest()
+    return hashlib.sha256(content).hexdigest() if isinstance(content, bytes | bytearray | memoryview) else None
 
 
 def _contains(actual: Message, expected: Message) -> bool:

@@ -74,9 +74,7 @@ class TestQueue:
         found = sum(map(pattern.matches, specs))
         if found != count:
             enqueued = "".join(f"\n  {describe(spec)}" for spec in specs) or " nothing"
-            raise AssertionError(
-                f"expected {count}, found {found} of:\n  {describe(pattern.spec)}\nenqueued:{enqueued}"
-            )
+            raise AssertionError(f"expected {count}, found {found} of:\n  {pattern.describe()}\nenqueued:{enqueued}")
 
     def run_until_idle(self, *, raise_dead: bool = True) -> None:
         """Runs all due tasks on this thread, including follow-up tasks and retries, which skip their backoff.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import threading
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
 from concurrent.futures import Future
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -27,11 +27,12 @@ from penstock._proto import task_pb2 as pb
 from penstock._proto import task_service_pb2 as service_pb
 from penstock._registry import Handlers
 from penstock._waits import result_of
-from penstock.errors import DeadlineExceeded, TaskDead
+from penstock.errors import DeadlineExceeded, NotFound, TaskDead
 from penstock.testing._steps import NotModeled
 from penstock.testing._store import Store
 
 _ATTEMPTS_MAX = 10_000
+_NOT_FOUND = 5
 _GET = "TaskService/GetTask"
 _WAIT = "TaskService/WaitTask"
 
@@ -61,13 +62,13 @@ class Runner:
 
     # The interface of `_intercept`.
 
-    def enqueue(self, specs: list[pb.TaskSpec]) -> list[service_pb.EnqueueResult]:
-        results = self._store.add(specs)
+    def enqueue(self, specs: list[pb.TaskSpec], uids: Sequence[str] = ()) -> list[service_pb.EnqueueResult]:
+        results = self._store.add(specs, uids)
         self.run(self._inline_attempts())
         return results
 
-    async def aenqueue(self, specs: list[pb.TaskSpec]) -> list[service_pb.EnqueueResult]:
-        results = self._store.add(specs)
+    async def aenqueue(self, specs: list[pb.TaskSpec], uids: Sequence[str] = ()) -> list[service_pb.EnqueueResult]:
+        results = self._store.add(specs, uids)
         await self.arun(self._inline_attempts())
         return results
 
@@ -83,19 +84,38 @@ class Runner:
             return service_pb.EnqueueResponse(result=result).SerializeToString()
         if path == "TaskService/InvalidateCache":
             return service_pb.InvalidateCacheResponse(found=False).SerializeToString()
+        if path.startswith("FileService/"):
+            return self._store.files.call(path.removeprefix("FileService/"), request, self._store.get)
+        if path == "TaskService/WaitTasks":
+            return self._wait_for_all(service_pb.WaitTasksRequest.FromString(request)).SerializeToString()
         if path != _WAIT:
             raise NotModeled(path)
         wait = service_pb.WaitTaskRequest.FromString(request)
         task = self._store.select(wait)
         if wait.unique_key:  # the client continues by ID
             return service_pb.WaitTaskResponse(task=task).SerializeToString()
+        self._run_until_finished(task)
+        return service_pb.WaitTaskResponse(task=task, finished=True).SerializeToString()
+
+    def _wait_for_all(self, request: service_pb.WaitTasksRequest) -> service_pb.WaitTasksResponse:
+        response = service_pb.WaitTasksResponse()
+        for index, task_id in enumerate(request.task_ids):
+            try:
+                task = self._store.get(task_id)
+            except NotFound as error:
+                response.entries.add(index=index, error_code=_NOT_FOUND, error_message=error.message)
+            else:
+                self._run_until_finished(task)
+                response.entries.add(index=index, task=task)
+        return response
+
+    def _run_until_finished(self, task: pb.Task) -> None:
         self.run(self.attempts(raise_dead=False, until=task))
         if not task.HasField("end_time"):
             raise DeadlineExceeded(
                 f"task {task.task_id} ({task.spec.type}) is {read(TaskInfo, task).state}, and TestQueue has nothing "
                 "to run; call advance() to make delayed and snoozed tasks due"
             )
-        return service_pb.WaitTaskResponse(task=task, finished=True).SerializeToString()
 
     # Choosing attempts.
 

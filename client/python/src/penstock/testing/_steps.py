@@ -6,9 +6,11 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from penstock import _intercept
 from penstock._outcome import Limits
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.history import MARKER
+from penstock.testing._files import MemoryFiles
 from penstock.testing._output import RecordedOutput
 
 _MAX_ATTEMPTS = 20
@@ -25,7 +27,7 @@ def _runs_again(step: pb.Step) -> bool:
 
 
 class MemorySteps:
-    """The part of a `Reporter` that serves steps, output and cost reports."""
+    """The part of a `Reporter` that serves steps, files, output and cost reports."""
 
     limits = Limits()
     draining = False
@@ -36,6 +38,7 @@ class MemorySteps:
         self._histories: dict[str, pb.StepHistory] = defaultdict(lambda: pb.StepHistory(steps_left=_STEPS_MAX))
         self._patches: dict[str, set[str]] = defaultdict(set)
         self.outputs: dict[str, RecordedOutput] = defaultdict(RecordedOutput)
+        self.files = MemoryFiles()
 
     def write_output(self, run: Any, write: bytes) -> None:
         self.outputs[run.task_id].write(write)
@@ -50,6 +53,13 @@ class MemorySteps:
         if task_id in self.outputs:
             steps = self._steps.get(task_id, {}).values()
             self.outputs[task_id].restart({step.name for step in steps if step.sequence and not _runs_again(step)})
+
+    def _restart_files(self, task_id: str) -> None:
+        steps = self._steps.get(task_id, {}).values()
+        self.files.on_new_attempt(task_id, {step.name for step in steps if step.state == pb.STEP_STATE_COMPLETED})
+
+    def file_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
+        done(_intercept.answer(lambda: self.files.call(method, request, lambda _: run)))
 
     def step_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
         if method == "ReadSteps":
@@ -81,6 +91,8 @@ class MemorySteps:
             steps[name].handled = True
         if request.HasField("poll"):  # no step ends by itself
             return pb.ApplyStepResponse(history=history)
+        if run.HasField("error"):
+            self.files.on_step_failed(request.task_id, request.name)
         known = steps.get(request.name, pb.Step())
         step = steps[request.name] = pb.Step(
             name=request.name,

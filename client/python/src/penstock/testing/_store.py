@@ -45,6 +45,7 @@ class Store(MemorySteps):
         self._unique: dict[_UniqueKey, tuple[pb.Task, datetime.timedelta]] = {}  # with the offset of the enqueue
         self._successors: dict[_UniqueKey, pb.Task] = {}  # that wait for the holder of their unique key
         self._checkpoints: dict[str, Checkpoint] = {}
+        self._uids: dict[str, str] = {}  # the task IDs of outbox rows
         self._deliveries = 0
 
     # Only `advance` makes a task due, so that a slow machine does not change the result of a test.
@@ -82,18 +83,20 @@ class Store(MemorySteps):
 
     # Enqueueing.
 
-    def add(self, specs: Sequence[pb.TaskSpec]) -> list[service_pb.EnqueueResult]:
+    def add(self, specs: Sequence[pb.TaskSpec], uids: Sequence[str] = ()) -> list[service_pb.EnqueueResult]:
         for spec in specs:
             if spec.HasField("expire_time") and to_datetime(spec.expire_time) <= self._now():
                 raise NotModeled("an expire_time in the past")
             if spec.HasField("signal"):
                 raise NotModeled("signals")
             if len(spec.payload) > _PAYLOAD_BYTES_MAX:
-                raise InvalidArgument(
-                    f"payload: has {len(spec.payload):,} bytes; a broker's default limit is 1 MiB", field="payload"
-                )
+                problem = f"has {len(spec.payload):,} bytes; a broker's default limit is 1 MiB"
+                raise InvalidArgument(f"payload: {problem}; pass large data in files={{name: source}}", field="payload")
+            self.files.claim(spec.files)
         with self._lock:
-            return [self._add(spec) for spec in specs]
+            results = [self._add(spec) for spec in specs]
+            self._uids.update(zip(uids, (result.task_id for result in results), strict=False))
+        return results
 
     def _add(self, spec: pb.TaskSpec) -> service_pb.EnqueueResult:
         delay = to_datetime(spec.run_time) - self._now() if spec.HasField("run_time") else spec.delay.ToTimedelta()
@@ -151,6 +154,7 @@ class Store(MemorySteps):
             return list(self._tasks.values())
 
     def get(self, task_id: str) -> pb.Task:
+        task_id = self._uids.get(task_id, task_id)
         if task_id not in self._tasks:
             raise NotFound(f"this TestQueue has no task {task_id!r}")
         return self._tasks[task_id]
@@ -201,6 +205,7 @@ class Store(MemorySteps):
         with self._lock:
             self._deliveries += 1
             self._restart_output(task.task_id)
+            self._restart_files(task.task_id)
             del self._available[task.priority][task.task_id]
             task.state = pb.TASK_STATE_RUNNING
             task.attempt += 1
@@ -227,6 +232,7 @@ class Store(MemorySteps):
             if outcome.kind == "done":
                 attempt.outcome = pb.ATTEMPT_OUTCOME_COMPLETED
                 task.result, task.result_content_type = outcome.result, outcome.content_type
+                task.files.extend(self.files.outputs(task.task_id))
                 self._end(task, pb.TASK_STATE_COMPLETED)
                 self.add([_follow_up(task.spec, spec) for spec in outcome.tasks or ()])
             elif outcome.kind in ("retry", "reject"):
@@ -268,6 +274,7 @@ class Store(MemorySteps):
     def checkpoint(self, run: Any, checkpoint: Checkpoint) -> None:
         self._checkpoints[run.task_id], run.checkpoint = checkpoint, checkpoint.data
         self.outputs[run.task_id].keep_items()
+        self.files.on_checkpoint(run.task_id)
 
 
 def _unique_key(spec: pb.TaskSpec) -> _UniqueKey:

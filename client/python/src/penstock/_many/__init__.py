@@ -1,0 +1,1 @@
+"""Enqueueing and waiting for any number of tasks."""

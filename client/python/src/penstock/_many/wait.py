@@ -1,0 +1,86 @@
+"""`wait_all`: waits for any number of tasks with one call at a time."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable
+from itertools import islice
+from typing import Any
+
+from penstock import _intercept
+from penstock._calls import Calls, Method
+from penstock._clock import monotonic
+from penstock._convert import read
+from penstock._core import Core
+from penstock._models import TaskInfo
+from penstock._modes.mode import Mode
+from penstock._modes.replies import start_call
+from penstock._proto import task_service_pb2 as pb
+from penstock._status import make_error
+from penstock._task_id import AsyncTaskId, TaskId
+from penstock._times import Seconds, set_duration
+from penstock._waits import PIECE, call_timeout, result_of
+from penstock.errors import DeadlineExceeded, Error, NotFound
+
+_WAIT_TASKS = Method("TaskService/WaitTasks", pb.WaitTasksResponse)
+_TASKS_MAX = 1_000
+
+
+async def wait_all(
+    core: Core, mode: Mode, tasks: Iterable[str], timeout: Seconds, wanted: Any, return_exceptions: bool
+) -> list[Any]:
+    if isinstance(tasks, str):
+        raise TypeError("tasks: must be a list of task IDs, not one ID; use wait(task)")
+    deadline, tasks = core.deadline(timeout), list(tasks)
+    results: list[Any] = [None] * len(tasks)
+    failed: dict[int, Error] = {}
+    pending: dict[str, list[int]] = {}
+    for index, task in enumerate(tasks):
+        if not isinstance(task, str):
+            raise TypeError(f"tasks[{index}]: must be a task ID, got a {type(task).__name__}")
+        pending.setdefault(str(task), []).append(index)
+    with core.waits.reserved_calls() as calls:
+        while pending:
+            ids = list(islice(pending, _TASKS_MAX))
+            entries = await _wait_for_some(calls, mode, ids, deadline)
+            if not entries and monotonic() >= deadline:
+                raise DeadlineExceeded(
+                    f"task {ids[0]} and up to {len(pending) - 1:,} others are unfinished after {timeout} s"
+                )
+            for entry in entries:
+                for index in pending.pop(ids[entry.index]):
+                    try:
+                        results[index] = _result(entry, tasks[index], wanted)
+                    except Error as error:
+                        results[index] = failed[index] = error
+    if failed and not return_exceptions:
+        raise failed[min(failed)]
+    return results
+
+
+async def _wait_for_some(calls: Calls, mode: Mode, ids: list[str], deadline: float) -> list[pb.WaitTasksResponse.Entry]:
+    if (backend := _intercept.current) is not None and mode.is_async:
+        for task in ids:
+            with contextlib.suppress(NotFound):  # its entry reports that
+                await backend.before_wait(task)
+    now = monotonic()
+    end = min(deadline, now + PIECE)
+    request = pb.WaitTasksRequest(task_ids=ids)
+    set_duration(request.timeout, max(end - now, 0.0), "timeout")
+    try:
+        response = await start_call(calls, _WAIT_TASKS, request.SerializeToString(), now + call_timeout(end)).receive(
+            mode
+        )
+    except DeadlineExceeded:
+        if end == deadline or backend is not None:
+            raise
+        return []  # an outage has outlasted this call, but not the wait
+    return list(response.entries)
+
+
+def _result(entry: pb.WaitTasksResponse.Entry, task: str, wanted: Any) -> Any:
+    if entry.error_code:
+        raise make_error(entry.error_code, entry.error_message)
+    if wanted is Any and isinstance(task, TaskId | AsyncTaskId):
+        wanted = task._result
+    return result_of(read(TaskInfo, entry.task), wanted)

@@ -1,0 +1,1 @@
+"""Lets one coroutine serve both threads and event loops."""

@@ -1,0 +1,157 @@
+"""Stores task files for the test helpers that have no broker."""
+
+from __future__ import annotations
+
+import datetime
+import mimetypes
+import secrets
+import threading
+from collections import defaultdict
+from collections.abc import Callable, Container, Iterable
+from dataclasses import dataclass, field
+from urllib.parse import quote
+
+from google.protobuf.message import Message
+
+from penstock._files.sources import FILES_MAX
+from penstock._payload import BYTES
+from penstock._proto import file_service_pb2 as pb
+from penstock._proto import task_pb2 as task_pb
+from penstock.errors import FailedPrecondition, InvalidArgument, NotFound
+
+# The defaults of a broker without configuration.
+_FILE_BYTES_MAX = 256 << 20
+_PART_SIZE = 1 << 20
+_LINK_LIFETIME = datetime.timedelta(days=1)
+
+FindTask = Callable[[str], task_pb.Task]
+
+
+@dataclass
+class _Attachment:
+    file: task_pb.TaskFile
+    step: str
+    before_checkpoint: bool = False
+
+
+@dataclass
+class _Content:
+    data: bytearray = field(default_factory=bytearray)
+    has_task: bool = False
+
+
+class MemoryFiles:
+    """Thread-safe. The parts of an upload arrive in order, because each call returns its response."""
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()
+        self._contents: dict[str, _Content] = {}
+        self._attachments: dict[str, list[_Attachment]] = defaultdict(list)
+
+    def call(self, method: str, request: bytes, find: FindTask) -> bytes:
+        response: Message
+        with self._lock:
+            if method == "UploadFile":
+                response = self._upload(pb.UploadFileRequest.FromString(request))
+            elif method == "AbortUpload":
+                response = self._abort(pb.AbortUploadRequest.FromString(request))
+            elif method == "AttachFile":
+                response = self._attach(pb.AttachFileRequest.FromString(request))
+            elif method == "ReadFile":
+                response = self._read(pb.ReadFileRequest.FromString(request), find)
+            else:
+                response = self._link(pb.CreateFileLinkRequest.FromString(request), find)
+        return response.SerializeToString()
+
+    def content(self, file: task_pb.TaskFile) -> bytes:
+        return bytes(self._contents[file.file_id].data)
+
+    def claim(self, files: Iterable[task_pb.TaskFile]) -> None:
+        """Gives the files to a task."""
+        with self._lock:
+            for file in files:
+                if file.file_id not in self._contents:
+                    raise InvalidArgument(f"files: the file {file.name!r} does not exist in this test", field="files")
+                self._contents[file.file_id].has_task = True
+
+    def outputs(self, task_id: str) -> list[task_pb.TaskFile]:
+        """The files that a completion would publish."""
+        with self._lock:
+            latest = {each.file.name: each.file for each in self._attachments.get(task_id, ())}
+        return [latest[name] for name in sorted(latest)]
+
+    def on_checkpoint(self, task_id: str) -> None:
+        with self._lock:
+            for attachment in self._attachments.get(task_id, ()):
+                attachment.before_checkpoint = True
+
+    def on_step_failed(self, task_id: str, step: str) -> None:
+        self._keep(task_id, lambda each: each.step != step)
+
+    def on_new_attempt(self, task_id: str, completed_steps: Container[str]) -> None:
+        self._keep(task_id, lambda each: each.before_checkpoint or each.step in completed_steps)
+
+    def _keep(self, task_id: str, is_kept: Callable[[_Attachment], bool]) -> None:
+        with self._lock:
+            if task_id in self._attachments:
+                self._attachments[task_id] = list(filter(is_kept, self._attachments[task_id]))
+
+    def _upload(self, request: pb.UploadFileRequest) -> pb.UploadFileResponse:
+        file_id = request.file_id or secrets.token_hex(16)
+        if request.file_id and file_id not in self._contents:
+            raise NotFound(f"the upload of {request.name!r} was aborted")
+        if max(request.size_hint, request.offset + len(request.data)) > _FILE_BYTES_MAX:
+            self._contents.pop(file_id, None)
+            problem = f"the file {request.name!r} exceeds {_FILE_BYTES_MAX:,} bytes, a broker's default limits.file"
+            raise InvalidArgument(problem, limit="limits.file")
+        data = self._contents.setdefault(file_id, _Content()).data
+        data += request.data
+        content_type = request.content_type or mimetypes.guess_type(f"/{request.name}")[0] or BYTES
+        file = task_pb.TaskFile(
+            name=request.name, content_type=content_type, size=len(data), sha256=request.sha256, file_id=file_id
+        )
+        return pb.UploadFileResponse(file=file, part_size=_PART_SIZE)
+
+    def _abort(self, request: pb.AbortUploadRequest) -> pb.AbortUploadResponse:
+        if request.file_id in self._contents and not self._contents[request.file_id].has_task:
+            del self._contents[request.file_id]
+        return pb.AbortUploadResponse()
+
+    def _attach(self, request: pb.AttachFileRequest) -> pb.AttachFileResponse:
+        attachments = self._attachments[request.task_id]
+        if len({request.file.name, *(each.file.name for each in attachments)}) > FILES_MAX:
+            raise InvalidArgument(f"a task can have at most {FILES_MAX:,} output files", field="file")
+        self.claim([request.file])
+        attachments.append(_Attachment(request.file, request.step))
+        return pb.AttachFileResponse()
+
+    def _read(self, request: pb.ReadFileRequest, find: FindTask) -> pb.ReadFileResponse:
+        task = find(request.task_id)
+        if request.file_id:
+            attached = self._attachments.get(task.task_id, ()) if request.fencing_token else ()
+            readable = (*task.files, *task.spec.files, *(each.file for each in attached))
+            if (file := next((each for each in readable if each.file_id == request.file_id), None)) is None:
+                raise NotFound(f"task {task.task_id} does not have this file; pass it in the option files")
+        else:
+            file = _by_name(task, request.name, request.input)
+        data = self._contents[file.file_id].data[request.offset : request.offset + request.length]
+        return pb.ReadFileResponse(file=file, data=bytes(data))
+
+    def _link(self, request: pb.CreateFileLinkRequest, find: FindTask) -> pb.CreateFileLinkResponse:
+        if (task := find(request.task_id)).HasField("end_time"):
+            _by_name(task, request.name, request.input)
+        link = pb.CreateFileLinkResponse(url=f"https://penstock.invalid/{task.task_id}/{quote(request.name, safe='')}")
+        lifetime = request.lifetime.ToTimedelta() or _LINK_LIFETIME
+        link.expire_time.FromDatetime(datetime.datetime.now(datetime.UTC) + lifetime)
+        return link
+
+
+def _by_name(task: task_pb.Task, name: str, input: bool) -> task_pb.TaskFile:
+    files = {file.name: file for file in (*task.spec.files, *(() if input else task.files))}
+    if name in files:
+        return files[name]
+    if not input and not task.HasField("end_time"):
+        raise FailedPrecondition(
+            f"task {task.task_id} is unfinished, and has no input file {name!r}; wait for it first"
+        )
+    raise NotFound(f"task {task.task_id} has no file {name!r}; its files: {', '.join(files) or 'none'}")
