@@ -76,6 +76,10 @@ submit> task wait {done} => completed
 submit> task result {done} => private-text
 submit> task result {done} --wait => private-text
 task link {done}
+task link {attached} --file note
+task download {attached} note => private-text
+submit> task download {attached} note => private-text
+enqueue mail t --delay 1h --attach note=-
 task stream {done}
 task stream {done} --link
 task rerun {done}
@@ -236,6 +240,8 @@ class LeastPermission(CliCase):
         for queue, name in (("unrelated", "ledger"), ("mail", "shop")):
             self.b.web("AdvanceCursor", {"queue": queue, "name": name}, ROOT)
         ids["waiting"] = self.b.enqueue("mail", ROOT, payloadText=SECRET, delay="3600s")
+        attach = ("enqueue", "mail", "t", "--delay", "1h", "--attach", "note=-")
+        ids["attached"] = self.cli(*attach, stdin=SECRET.encode(), token="submit")[0].strip()
         self.enterContext(self.b.worker("mail", token=ROOT, name="mailer"))
         self.cli("enqueue", "mail-slow", "t", "--delay", "1d", "--stdin-lines", stdin=b"x\n" * 60, token=ROOT)
         for name, option in (("job", "--rate=1/m"), ("dry_run", "--dry-run")):

@@ -127,6 +127,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       "task link",
       "tls init",
       "debug profile",  // needs a metrics port; see tests/release/profiling
+      "task download",  // needs a real broker; see tests/features/files
       // These need a spool directory; see spool_test.py.
       "spool status",
       "spool flush",

@@ -8,3 +8,7 @@ penstock_test(client_test
           polled_stream_test.cc protocol_test.cc request_guards_test.cc token_test.cc
   DEPENDS penstock_client penstock_server penstock_test_broker penstock_test_network
   LABELS quick)
+penstock_test(client_files_test
+  SOURCES files_test.cc many_tasks_test.cc
+  DEPENDS penstock_crypto penstock_testing
+  LABELS quick)
