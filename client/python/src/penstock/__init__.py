@@ -48,7 +48,7 @@ from penstock._context import Context
 from penstock._current import TaskLogFilter, current_task
 from penstock._dead_events import DeadEvent
 from penstock._defaults import default_client
-from penstock._files.models import File, FileLink, Upload
+from penstock._files.models import Destination, File, FileLink, FileSource, Readable, Upload, Writable
 from penstock._files.readers import AsyncFileReader, FileReader
 from penstock._health import Health
 from penstock._hooks import Failure
@@ -140,6 +140,7 @@ __all__ = [
     "DeadEvent",
     "DeadReason",
     "Deletion",
+    "Destination",
     "Endpoint",
     "EnqueueOptions",
     "Error",
@@ -151,6 +152,7 @@ __all__ = [
     "File",
     "FileLink",
     "FileReader",
+    "FileSource",
     "FinishedState",
     "FinishedTask",
     "Handlers",
@@ -177,6 +179,7 @@ __all__ = [
     "QueueSettings",
     "QueueStats",
     "Queues",
+    "Readable",
     "Reject",
     "RelatedTasks",
     "Release",
@@ -232,6 +235,7 @@ __all__ = [
     "Workflow",
     "WorkflowInfo",
     "WorkflowStop",
+    "Writable",
     "__version__",
     "aenqueue_all_in",
     "aenqueue_in",

@@ -5,6 +5,7 @@ The classes are the status codes of docs/reference/api.md, which has the rules f
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -179,9 +180,9 @@ class TaskCancelled(Error):
 class PartialEnqueue(Error):
     """`enqueue_all` has stopped early. `__cause__` is the reason, whose `code` this error has."""
 
-    def __init__(self, message: str, stored: list[Any], unknown: int) -> None:
-        super().__init__(message)
-        self.stored = stored
+    def __init__(self, message: str, stored: Iterable[Any] = (), unknown: int = 0, **details: Any) -> None:
+        super().__init__(message, **details)
+        self.stored = list(stored)
         """The IDs of the first tasks, which are stored."""
         self.unknown = unknown
         """How many tasks after those may be stored, because the broker did not respond. No later task is stored."""

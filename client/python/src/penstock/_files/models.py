@@ -22,10 +22,14 @@ class File:
 
 
 class Readable(Protocol):
+    """A binary file object, whose method may be asynchronous."""
+
     def read(self, size: int, /) -> Any: ...
 
 
 class Writable(Protocol):
+    """A binary file object, whose method may be asynchronous."""
+
     def write(self, data: bytes, /) -> Any: ...
 
 

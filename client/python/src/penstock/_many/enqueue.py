@@ -186,7 +186,7 @@ class BulkEnqueue(Generic[Made]):
         place = f"tasks[{len(self._stored)}]"
         known = cause if isinstance(cause, Error) else Error(f"{type(cause).__name__}: {cause}")
         error = PartialEnqueue(
-            f"enqueue_all stopped at {place}; {self._counts()}: {known}", list(self._stored), self._unknown
+            f"enqueue_all stopped at {place}; {self._counts()}: {known}", self._stored, self._unknown
         )
         error.code, error.limit, error.retry_after = known.code, known.limit, known.retry_after
         error.field = known.field and f"{place}.{known.field}"
