@@ -102,8 +102,9 @@ TEST(DestinationTest, EveryMethodNamesWhatItIsAboutOrHasARule) {
     }
   }
   // The audit and the health of sources are in partition 0. The empty requests of the others name no queue.
-  EXPECT_THAT(of_partition_0, ElementsAre("AcknowledgeGaps", "DeleteSource", "EnqueueMany", "FollowAudit", "GetDemand",
-                                          "Lease", "ListAuditEntries", "ListSources", "ReportSource", "Work"));
+  EXPECT_THAT(of_partition_0,
+              ElementsAre("AcknowledgeGaps", "DeleteSource", "EnqueueMany", "FollowAudit", "GetDemand", "Lease",
+                          "ListAuditEntries", "ListSources", "ReportSource", "WaitTasks", "Work"));
 }
 
 TEST(MergingTest, EveryFanOutKeepsTheDataOfItsPartitions) {

@@ -4,6 +4,7 @@ set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(relay_config COMMAND ${here}/config_test.py LABELS quick ${options})
 penstock_check(relay_health COMMAND ${here}/health_test.py DEFAULT --skip-slow COST 10 ${options})
 penstock_check(outbox_features COMMAND ${here}/outbox_features_test.py DEFAULT --skip-slow COST 20 ${options})
+penstock_check(outbox_uids COMMAND ${here}/outbox_uids_test.py COST 10 ${options})
 penstock_check(outbox_cluster COMMAND ${here}/outbox_cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})
 penstock_check(outbox_operations COMMAND ${here}/outbox_operations_test.py DEFAULT --skip-slow COST 20 ${options}
   REQUIRES postgresql /usr/lib/python3/dist-packages/psycopg2 FULL_REQUIRES mariadbd openssl /usr/lib/python3/dist-packages/pymysql)

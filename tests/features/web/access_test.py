@@ -80,13 +80,21 @@ NEEDS = {
     "ListThrottles": ("read", "any", {}),
     "ListBulkJobs": ("read", "any", {}),
     "WaitTask": ("read-payloads", "its", TASK | {"timeout": "0s"}),
+    "WaitTasks": ("read-payloads", "its", {"taskIds": ["TASK"], "timeout": "0s"}),
     "CreateResultLink": ("read-payloads", "its", TASK),
     "Emit": ("work", "its", IN_QUEUE | {"batches": [TASK]}),
     "StreamOutput": ("read-payloads", "its", TASK),
     "CreateStreamLink": ("read-payloads", "its", TASK),
+    "UploadFile": ("submit", "its", IN_QUEUE | {"name": "f"}),
+    # Submit or work is enough; tests/features/files/access_test.py checks that.
+    "AbortUpload": (None, "its", IN_QUEUE | {"fileId": "0"}),
+    "AttachFile": ("work", "its", TASK | {"file": {"name": "f", "fileId": "0", "sha256": "0" * 64}}),
+    "ReadFile": ("read-payloads", "its", TASK | {"name": "f"}),
+    "CreateFileLink": ("read-payloads", "its", TASK | {"name": "f"}),
     "GetCachedResult": ("read-payloads", "its", IN_QUEUE | {"key": "k"}),
     "InvalidateCache": ("operate", "its", IN_QUEUE | {"key": "k"}),
     "AdvanceCursor": ("enqueue", "its", IN_QUEUE | NAMED | {"tasks": [SPEC]}),
+    "RejectRows": ("enqueue", "any", {"rows": [{"uid": "u", "reason": "r"}]}),
     # Any permission is enough for these two; tests/features/cursors/api_test.py checks their scope.
     "GetCursor": (None, "its", IN_QUEUE | NAMED),
     "ListCursors": (None, "any", {}),
@@ -191,7 +199,8 @@ class EveryMethod(SharedBroker):
             said = call(method, request, token)
         except Refused as refusal:
             return refusal.code, refusal.message
-        return {0: "ok", 7: "permission_denied"}.get(said.get("errorCode", 0)), json.dumps(said)
+        first = said.get("entries", [said])[0]  # WaitTasks has an error for each task
+        return {0: "ok", 7: "permission_denied"}.get(first.get("errorCode", 0)), json.dumps(said)
 
     def test_every_method_has_a_rule_and_holds_to_it(self):
         self.assertEqual(set(NEEDS), set(METHODS))

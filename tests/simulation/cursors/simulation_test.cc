@@ -1,8 +1,10 @@
 // Competing relays copy a numbered source through the real core. They stall and lose responses, and the broker crashes
 // with batches in flight or is repaired. Every number must become exactly one task, in order.
+// Meanwhile, callers cancel, reject and wait for the uids of numbers that are about to arrive.
 
 #include <array>
 #include <map>
+#include <memory>
 #include <random>
 #include <set>
 #include <string>
@@ -10,13 +12,35 @@
 #include <vector>
 
 #include "broker/api/cursors/convert.h"
+#include "broker/api/uids/uid.h"
 #include "broker/core/recovery/rebuild.h"
+#include "fmt/format.h"
 #include "gtest/gtest.h"
+#include "penstock/internal/v1/uids.pb.h"
 #include "tests/support/core_driver.h"
 #include "tests/support/seeds.h"
 
 namespace penstock::broker::cursors {
 namespace {
+
+std::string UuidOf(size_t number) { return fmt::format("{:032x}", number); }
+
+uids::FindCommand FindUid(Ticket ticket, size_t number, bool wait) {
+  const auto query = std::make_shared<records::UidQuery>();
+  query->add_uids(uids::ParseUid(UuidOf(number)));
+  query->add_queue_patterns("*");
+  return {ticket, query, wait};
+}
+
+// A cancellation by an operator of `queues`, or a rejection if that is empty.
+uids::UpdateCommand UpdateUid(Ticket ticket, size_t number, const std::string& queues) {
+  const auto request = std::make_shared<records::UpdateUidsRequest>();
+  records::UpdateUidsRequest::Change& change = *request->add_changes();
+  change.set_uid(uids::ParseUid(UuidOf(number)));
+  queues.empty() ? change.mutable_rejection()->set_reason("bad")
+                 : change.mutable_cancellation()->add_queue_patterns(queues);
+  return {ticket, request};
+}
 
 // The cursor's value is the next number.
 EnqueueCommand AdvanceOf(Ticket ticket, uint64_t version, size_t first, size_t end) {
@@ -30,6 +54,7 @@ EnqueueCommand AdvanceOf(Ticket ticket, uint64_t version, size_t first, size_t e
     spec->set_queue("q");
     spec->set_type("t");
     spec->set_payload(std::to_string(number));
+    request.add_uids(UuidOf(number));
   }
   EnqueueCommand command = ToCommand(request, ApiLimits(), 0).value().command;
   command.ticket = ticket;
@@ -45,6 +70,7 @@ class RelayWorld {
 
   void Act() {
     const size_t action = Below(100);
+    if (action < 12) return UseUid();
     if (action < 88) return RunRelays();
     if (action < 94) return Receive(core_.Step(LimitQueue(Below(3) == 0 ? 1 : 0)));
     if (action < 99) return Crash();
@@ -65,14 +91,25 @@ class RelayWorld {
     poll.poller.queues = {"q"};
     poll.max_tasks = 1'000;
     const Effects effects = core_.Step(Command(poll));
-    size_t number = 0;
-    for (const pull::LeasedTask& task : std::get<pull::PollReply>(effects.replies.at(0).value).tasks) {
+    const std::vector<pull::LeasedTask>& leased = std::get<pull::PollReply>(effects.replies.at(0).value).tasks;
+    auto next = leased.begin();
+    for (size_t number = 0; number < end; ++number) {
+      const TaskId task = TaskOfUid(number);
+      ASSERT_FALSE(task.empty()) << number;
+      if (next == leased.end() || next->delivery.task != task) {
+        ASSERT_TRUE(maybe_cancelled_.contains(number)) << number << " is lost";
+        continue;
+      }
       v1::TaskSpec spec;
-      ASSERT_TRUE(spec.ParseFromString(std::string(task.delivery.spec)));
-      ASSERT_EQ(spec.payload(), std::to_string(number++));
+      ASSERT_TRUE(spec.ParseFromString(std::string((next++)->delivery.spec)));
+      ASSERT_EQ(spec.payload(), std::to_string(number));
+      ASSERT_FALSE(cancelled_.contains(number)) << number << " has started despite its cancellation";
     }
-    EXPECT_EQ(number, end);
+    EXPECT_TRUE(next == leased.end());
+    for (const auto& [ticket, number] : waits_) EXPECT_GE(number, end) << "a wait has missed its row";
   }
+
+  size_t cancellation_count() const { return cancelled_.size(); }
 
  private:
   struct Relay {
@@ -97,6 +134,26 @@ class RelayWorld {
     return command;
   }
 
+  TaskId TaskOfUid(size_t number) {
+    const Effects effects = core_.Step(Command(FindUid(core_.NewTicket(), number, /*wait=*/false)));
+    return TaskId(std::get<uids::RecordsReply>(effects.replies.at(0).value).records->records(0).task_id());
+  }
+
+  void UseUid() {
+    const size_t number = (positions_.empty() ? 0 : positions_.rbegin()->second) + Below(6);
+    const Ticket ticket = core_.NewTicket();
+    const size_t action = Below(4);
+    if (action == 0) {
+      waits_[ticket] = number;
+      return Receive(core_.Step(Command(FindUid(ticket, number, /*wait=*/true))));
+    }
+    if (action == 1) {
+      cancellations_[ticket] = number;
+      maybe_cancelled_.insert(number);
+    }
+    Receive(core_.Step(Command(UpdateUid(ticket, number, action == 1 ? "q*" : action == 2 ? "other" : ""))));
+  }
+
   void RunRelays() {
     std::vector<Command> commands;
     for (Relay& relay : relays_) {
@@ -115,6 +172,11 @@ class RelayWorld {
 
   void Receive(const Effects& effects) {
     for (const Reply& reply : effects.replies) {
+      waits_.erase(reply.ticket);
+      if (const auto found = cancellations_.find(reply.ticket); found != cancellations_.end()) {
+        const bool was_early = std::get<uids::RecordsReply>(reply.value).records->records(0).task_id() == 0;
+        if (was_early) cancelled_.insert(found->second);
+      }
       for (Relay& relay : relays_) {
         if (relay.call == reply.ticket) Receive(reply, &relay);
       }
@@ -137,6 +199,7 @@ class RelayWorld {
   // Idle relays keep their old versions.
   void Crash() {
     core_.Crash(Below(3));
+    waits_.clear();
     for (Relay& relay : relays_) {
       if (!relay.call.empty()) relay = Relay();
     }
@@ -148,6 +211,7 @@ class RelayWorld {
     NoLosses listener;
     ASSERT_TRUE(RebuildStore(core_.options(), core_.store(), core_.now().wall, &repaired, &listener).ok());
     core_.RestartFrom(repaired);
+    waits_.clear();
   }
 
   CoreDriver core_;
@@ -155,18 +219,26 @@ class RelayWorld {
   std::set<absl::StatusCode>& seen_;
   std::array<Relay, 3> relays_;
   std::map<uint64_t, size_t> positions_;  // by version, as the relays were told
+  // The numbers that calls have named.
+  std::map<Ticket, size_t> waits_;  // without a reply
+  std::map<Ticket, size_t> cancellations_;
+  std::set<size_t> maybe_cancelled_;
+  std::set<size_t> cancelled_;  // acknowledged before their arrival
 };
 
 TEST(CursorSimulationTest, EveryMessageBecomesExactlyOneTask) {
   using Code = absl::StatusCode;
   std::set<Code> seen;
+  size_t cancellations = 0;
   for (uint32_t seed = 1; seed <= Seeds(5); ++seed) {
     RelayWorld world(seed, &seen);
     for (int step = 0; step < 400 && !HasFailure(); ++step) world.Act();
     world.CheckTasks();
+    cancellations += world.cancellation_count();
     ASSERT_FALSE(HasFailure()) << "seed " << seed;
   }
   EXPECT_EQ(seen, (std::set{Code::kOk, Code::kNotFound, Code::kAborted, Code::kResourceExhausted}));
+  EXPECT_GT(cancellations, 0U);
 }
 
 TEST(CursorSimulationTest, AnAdvanceIsSyncedEvenForARelaxedQueue) {
