@@ -17,6 +17,7 @@ import type {
   ThrottleChange,
 } from './admin_types';
 import { invalidField } from './errors';
+import { refuseFiles } from './files/inputs';
 import * as api from './gen/messages';
 import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
@@ -262,6 +263,7 @@ export class Schedules {
 
   #message(name: string, { task, ...rest }: ScheduleChange<AnyCost>): api.ScheduleInit {
     if (task === undefined) return { ...rest, name };
+    refuseFiles(task, 'is not allowed in a schedule; let the handler load the data');
     // A task definition may have `startWithin`, which the API keeps on the schedule.
     const { startWithin, ...spec } = specOf(task, this.#links.codecs);
     return { ...rest, name, task: spec, startWithin: rest.startWithin ?? startWithin };

@@ -158,7 +158,10 @@ export interface ScheduleTimes {
 }
 
 /** The task of a schedule. */
-export interface ScheduledTask<Cost = number> extends Omit<TaskOptions<Cost>, 'delay' | 'runTime' | 'expireTime'> {
+export interface ScheduledTask<Cost = number> extends Omit<
+  TaskOptions<Cost>,
+  'delay' | 'runTime' | 'expireTime' | 'files'
+> {
   queue: string;
   type: string;
   payload?: unknown;

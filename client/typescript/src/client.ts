@@ -6,11 +6,18 @@ import { deleteTasks, previewDeletion } from './deletion';
 import { withNumericCost } from './costs/check';
 import { enqueueThrough, type EnqueueMiddleware } from './enqueue_middleware';
 import { EnqueueStreams } from './enqueue_stream';
-import { invalidField, PenstockError, shown, withField } from './errors';
+import { inTask, invalidField, PenstockError, shown, withField } from './errors';
 import { checkNotExiting } from './exit_warning';
 import { Feeds, type Told } from './feed';
+import { fileMethods, type FileCalls } from './files/calls';
+import { downloadTo } from './files/destination';
+import { openStored } from './files/download';
+import { needsUpload, refuseFiles, uploadInputs } from './files/inputs';
+import type { FileDestination, FileOptions, OpenedFile, TaskFile } from './files/types';
+import { Uploads } from './files/upload';
 import {
   encodeTaskSpec,
+  fileServiceCreateFileLink,
   outputServiceCreateStreamLink,
   outputServiceStreamOutput,
   taskServiceCancelTask,
@@ -24,6 +31,7 @@ import {
   taskServiceListTasks,
   taskServiceRerunTask,
   taskServiceRetryTask,
+  taskServiceSearchTasks,
   taskServiceSubscribeTasks,
   taskServiceUpdateTask,
   taskServiceWatchTask,
@@ -32,6 +40,7 @@ import {
   workflowServiceSignalTask,
   type EnqueueResult,
   type InvalidateCacheRequestInit,
+  type Task as TaskMessage,
   type TaskSpecInit,
 } from './gen/messages';
 import { findUnaryMethod } from './generic/method';
@@ -39,11 +48,15 @@ import type { JsonObject, JsonRequest } from './generic/types';
 import { brand } from './identity';
 import type { Links } from './links';
 import { selectorOf, type Selector } from './lookup';
+import { checkIterable, EnqueueAll } from './many/enqueue_all';
+import { outcomeOf } from './many/outcome';
+import { idOf, waitForAll, type Outcomes } from './many/wait_all';
 import { addChanges } from './masks';
 import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { inserterFor } from './outbox/drivers';
 import { toRow } from './outbox/row';
-import type { OutboxOptions, Transaction } from './outbox/types';
+import type { OutboxOptions, OutboxRow, Transaction } from './outbox/types';
+import { newUid } from './outbox/uid';
 import { readOutput, type OutputSource } from './output/reader';
 import type { OutputEvent, StreamOptions } from './output/types';
 import { Pages, type PageOptions } from './pages';
@@ -60,8 +73,9 @@ import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
 import { openSpool, type Spool } from './spool/spool';
 import type { SpoolOptions, SpoolStatus } from './spool/types';
+import type { Items } from './steps/types';
 import type { PreparedTask, TaskArguments, TaskDefinition } from './task_definition';
-import { checkIsTask, protoName, specOf, toSpec, toTask } from './task_spec';
+import { checkIsTask, checkSpec, protoName, specOf, toSpec, toTask, uploadableSpecOf } from './task_spec';
 import type {
   AnyCost,
   AnyTasks,
@@ -81,6 +95,7 @@ import type {
   TaskKey,
   TaskLog,
   TaskMap,
+  TaskSearch,
   TaskState,
   TaskTarget,
 } from './task_types';
@@ -123,6 +138,10 @@ const clientOptions = [
   'spoolTimeout',
 ] as const;
 
+const fileOptions = { ...shapes.call, input: true } as const;
+/** How long the files of an outbox row wait for the relay. */
+const outboxKeepFor = 7 * 86_400_000;
+
 /** A task that the broker has. */
 export class EnqueuedTask<Result = unknown> {
   static {
@@ -160,6 +179,21 @@ export class EnqueuedTask<Result = unknown> {
   /** Reads what its handler emits; as `Client.stream`. */
   stream<Value = unknown>(options?: StreamOptions): AsyncGenerator<OutputEvent<Value>, void, undefined> {
     return this.#client.stream(this.id, options);
+  }
+
+  /** Opens one of its files; as `Client.openFile`. */
+  openFile(name: string, options?: FileOptions): Promise<OpenedFile> {
+    return this.#client.openFile(this.id, name, options);
+  }
+
+  /** Writes one of its files to a path or a stream; as `Client.download`. */
+  download(name: string, destination: FileDestination, options?: FileOptions): Promise<TaskFile> {
+    return this.#client.download(this.id, name, destination, options);
+  }
+
+  /** A signed URL of one of its files; as `Client.fileLink`. */
+  fileLink(name: string, options?: FileOptions & { lifetime?: Span }): Promise<ResultLink> {
+    return this.#client.fileLink(this.id, name, options);
   }
 
   /** @internal */
@@ -257,7 +291,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return new Promise((resolve, reject) => {
       if (typeof first === 'object') return this.enqueueOne(first, second as CallSettings | undefined, resolve, reject);
       const type = second as string;
-      if (this.middleware.length === 0) {
+      if (this.middleware.length === 0 && options?.files === undefined) {
         const spec = toSpec(first, type, payload, options, this.codecs, shapes.enqueueOptions);
         return this.addTraced([spec], options, reject, (results, at) => resolve(this.enqueued(results[at]!, spec)));
       }
@@ -267,7 +301,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     });
   }
 
-  /** Enqueues up to 10,000 tasks: all or none. */
+  /** Enqueues up to 10,000 tasks: all or none. `enqueueAll` takes any number. */
   enqueueMany<const Tasks extends readonly PreparedTask[]>(
     tasks: Tasks,
     options?: CallSettings,
@@ -281,44 +315,83 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   async enqueueMany(tasks: readonly unknown[], options?: CallSettings): Promise<EnqueuedTask[]> {
     checkOptions(options ?? {}, shapes.call);
     if (!Array.isArray(tasks) || tasks.length > 10_000)
-      throw invalidField('tasks', 'must be an array of at most 10,000 tasks');
+      throw invalidField('tasks', 'must be an array of at most 10,000 tasks; enqueueAll takes any number');
     if (tasks.length === 0) return [];
     return enqueueThrough(this.middleware, tasks as NewTask[], (final) => {
-      const specs = Array.from(final, (task, index) => {
-        try {
-          return specOf(task, this.codecs);
-        } catch (error) {
-          throw inTask(index, error);
-        }
-      });
-      return this.enqueueSpecs(specs, options);
+      const specs = mapTasks(final, (task) => uploadableSpecOf(task, this.codecs));
+      return this.withUploads(specs, options, () => this.enqueueSpecs(specs, options));
     });
   }
 
   /**
+   * Enqueues any number of tasks in order, and reads them lazily. `timeout` limits each request. If it stops early, it
+   * rejects with a `PartialEnqueueError` that has the stored tasks.
+   */
+  enqueueAll<Result>(tasks: Items<PreparedTask<Result>>, options?: CallSettings): Promise<EnqueuedTask<Result>[]>;
+  enqueueAll(tasks: Items<NewTask<Types, AnyCost> | PreparedTask>, options?: CallSettings): Promise<EnqueuedTask[]>;
+  async enqueueAll(tasks: Items<unknown>, options: CallSettings = {}): Promise<EnqueuedTask[]> {
+    checkOptions(options, shapes.call);
+    return new EnqueueAll({
+      middleware: this.middleware,
+      codecs: this.codecs,
+      signal: options.signal,
+      send: (specs) => this.enqueueSpecs(specs, options),
+      withUploads: (spec, send) => this.withUploads([spec], options, send),
+    }).run(tasks as Items<NewTask>);
+  }
+
+  /**
    * Inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once. Resolves
-   * with the row's uid, which becomes a tag of the task. It needs no broker. Await it before you commit.
+   * with the row's uid, which works as the task's ID. It needs a broker only to upload files. Await it before you commit.
    */
   enqueueIn<Result>(tx: Transaction, task: PreparedTask<Result>, options?: OutboxOptions): Promise<string>;
   enqueueIn(tx: Transaction, task: NewTask<Types, AnyCost>, options?: OutboxOptions): Promise<string>;
   async enqueueIn(tx: Transaction, task: unknown, options: OutboxOptions = {}): Promise<string> {
     const insert = inserterFor(tx, options);
-    const uid = randomUUID();
-    await this.enqueueAlone(task as NewTask, (spec) => {
-      const row = toRow(uid, spec);
-      return this.sendToOutbox(spec, () => insert(row));
-    });
+    const uid = newUid();
+    await this.enqueueAlone(task as NewTask, async (spec) => (await this.insertSpecs([spec], [uid], insert))?.[0]);
     return uid;
+  }
+
+  /** Like `enqueueIn`, for any number of tasks. It validates all before the first insert, and resolves with their uids. */
+  enqueueAllIn(
+    tx: Transaction,
+    tasks: Items<NewTask<Types, AnyCost> | PreparedTask>,
+    options?: OutboxOptions,
+  ): Promise<string[]>;
+  async enqueueAllIn(tx: Transaction, tasks: Items<unknown>, options: OutboxOptions = {}): Promise<string[]> {
+    const insert = inserterFor(tx, options);
+    checkIterable(tasks);
+    const all: NewTask[] = [];
+    for await (const task of tasks) all.push(task as NewTask);
+    if (all.length === 0) return [];
+    const uids = all.map(newUid);
+    await enqueueThrough(this.middleware, all, async (final) => {
+      const specs = mapTasks(final, (task) => uploadableSpecOf(task, this.codecs));
+      const span = traceSend(final[0]!.queue, final[0]!.type, final.length);
+      try {
+        for (const spec of specs) span?.inject(spec);
+        const results = await this.insertSpecs(specs, uids, insert);
+        span?.end(undefined);
+        return specs.map((spec, index) => this.enqueued(results?.[index] ?? notEnqueued, spec));
+      } catch (error) {
+        span?.end(error);
+        throw error;
+      }
+    });
+    return uids;
   }
 
   /**
    * Like `enqueue`, but writes the task to `spoolDir` and resolves with undefined if no broker responds. It also spools
-   * while earlier tasks are pending, which preserves their order.
+   * while earlier tasks are pending, which preserves their order. A task with files is never spooled.
    */
   enqueueOrSpool<Result>(task: PreparedTask<Result>, options?: CallSettings): Promise<EnqueuedTask<Result> | undefined>;
   enqueueOrSpool(task: NewTask<Types, AnyCost>, options?: CallSettings): Promise<EnqueuedTask | undefined>;
   async enqueueOrSpool(task: unknown, options?: CallSettings): Promise<EnqueuedTask | undefined> {
-    const enqueued = await this.enqueueAlone(task as NewTask, (spec) => this.sendOrSpool(spec, options));
+    const enqueued = await this.enqueueAlone(task as NewTask, (spec) =>
+      this.withUploads([spec], options, () => this.sendOrSpool(spec, options)),
+    );
     return enqueued.id === '' ? undefined : enqueued;
   }
 
@@ -338,7 +411,9 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   fetch(task: NewTask<Types, AnyCost>, options?: CallSettings): Promise<Fetched>;
   async fetch(task: unknown, options: CallSettings = {}): Promise<Fetched> {
     const deadline = performance.now() + waitTimeOf(options);
-    const enqueued = await this.enqueueAlone(task as NewTask, (spec) => this.sendUnary(spec, options));
+    const enqueued = await this.enqueueAlone(task as NewTask, (spec) =>
+      this.withUploads([spec], options, () => this.sendUnary(spec, options)),
+    );
     return enqueued.fetch(waitSettings(deadline - performance.now(), options.signal));
   }
 
@@ -357,7 +432,14 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     let found = false;
     // Middleware and the option itself affect the key. The TTL does not.
     await enqueueThrough(this.middleware, [{ ...task, cache: { ttl: 1, ...task.cache } }], async ([final]) => {
-      found = await this.invalidate({ queue: final!.queue, task: specOf(final!, this.codecs) }, options);
+      const spec = uploadableSpecOf(final!, this.codecs);
+      // The key includes the checksums of the files, and the content types that the broker gives them.
+      const uploads = needsUpload(spec) ? await this.upload([spec], options) : undefined;
+      try {
+        found = await this.invalidate({ queue: final!.queue, task: spec }, options);
+      } finally {
+        await uploads?.abort();
+      }
       return [this.enqueued(notEnqueued)];
     });
     return found;
@@ -457,7 +539,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /** @internal */
   async resultOf(selector: Selector, options: CallSettings): Promise<unknown> {
-    const task = await this.finished(selector, options);
+    return this.resultIn(await this.finished(selector, options));
+  }
+
+  private resultIn(task: TaskMessage): unknown {
     const { taskId } = task;
     const type = task.spec?.type ?? '';
     if (task.state === 'completed') {
@@ -476,6 +561,68 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Waits until a task is finished, however it ended. `DEADLINE_EXCEEDED`: not in time. Default timeout: none. */
   async wait(target: TaskTarget, options: CallSettings = {}): Promise<Task> {
     return toTask(await this.finished(selectorOf(target), options), this.codecs);
+  }
+
+  /**
+   * Waits until all tasks are finished. Resolves as `Promise.allSettled` would for their `result` calls, in order.
+   * Rejects with `DEADLINE_EXCEEDED` if they are not finished in time. Default timeout: none.
+   */
+  waitAll<Result = unknown>(
+    tasks: Iterable<EnqueuedTask<Result> | string | { id: string }>,
+    options?: CallSettings,
+  ): Promise<PromiseSettledResult<Result>[]>;
+  async waitAll(tasks: Iterable<unknown>, options: CallSettings = {}): Promise<PromiseSettledResult<unknown>[]> {
+    if (typeof tasks !== 'object' || !(Symbol.iterator in Object(tasks)))
+      throw invalidField('tasks', `must be an array or an iterable, got ${shown(tasks)}`);
+    const all = [...tasks];
+    const ids = all.map(idOf);
+    const outcomes = await this.allFinished(ids, waitTimeOf(options), options.signal);
+    const settled = await Promise.allSettled(
+      all.map(async (task, index): Promise<unknown> => {
+        const outcome = outcomes.get(ids[index]!)!;
+        const failed = outcome instanceof PenstockError || outcome.state !== 'completed';
+        // The handle may have a cached result, or a stale one for this case.
+        if (failed && task instanceof EnqueuedTask && task.cache !== undefined)
+          return task.result({ timeout: this.timeout, signal: options.signal });
+        if (outcome instanceof PenstockError) throw outcome;
+        return this.resultIn(outcome);
+      }),
+    );
+    options.signal?.throwIfAborted();
+    return settled;
+  }
+
+  /** Opens the task's output file with this name, or else its input file. It does not wait for the task. */
+  async openFile(target: TaskTarget, name: string, options: FileOptions = {}): Promise<OpenedFile> {
+    checkOptions(options, fileOptions);
+    const { input, timeout, signal = new AbortController().signal } = options;
+    const selector = selectorOf(target);
+    const taskId = 'taskId' in selector ? selector.taskId : (await this.get(selector, { timeout, signal })).id;
+    return openStored(this.fileCalls(options), { taskId, name, input }, signal);
+  }
+
+  /** Writes the file that `openFile` would open to a path or a stream. */
+  async download(
+    target: TaskTarget,
+    name: string,
+    destination: FileDestination,
+    options: FileOptions = {},
+  ): Promise<TaskFile> {
+    checkOptions(options, fileOptions);
+    const { signal = new AbortController().signal } = options;
+    return downloadTo(destination, () => this.openFile(target, name, options), signal);
+  }
+
+  /** A signed URL that downloads one file without a token. The task may be unfinished. Default lifetime: 24 h. */
+  async fileLink(
+    target: TaskTarget,
+    name: string,
+    options: FileOptions & { lifetime?: Span } = {},
+  ): Promise<ResultLink> {
+    const { taskId, settings } = await this.resolveTarget(target, options, { ...fileOptions, lifetime: true });
+    const request = { taskId, name, input: options.input, lifetime: options.lifetime };
+    const { url, expireTime } = await this.calls.ask(fileServiceCreateFileLink, request, settings);
+    return { url, expireTime: expireTime! };
   }
 
   async get(target: TaskTarget, options: CallSettings & { includePayload?: boolean } = {}): Promise<Task> {
@@ -573,6 +720,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     options?: CallSettings,
   ): Promise<{ revision: number; runTime: Date }> {
     checkOptions(change, shapes.taskChange);
+    refuseFiles(change, 'cannot be updated; enqueue a new task');
     const { taskId, settings } = await this.resolveTarget(target, options);
     const { queue, payload, clear, revision, release, ...rest } = change;
     const spec: TaskSpecInit = { queue };
@@ -615,14 +763,19 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return { state: state!, ...rest };
   }
 
-  /** Tasks that fit a filter: `await` gives a page, `for await` all of them. */
-  list(filter: TaskFilter, options: PageOptions = {}): Pages<Task> {
+  /** Tasks that match a filter: `await` gives a page, `for await` all of them. Without `queue`, the newest come first. */
+  list(filter: TaskFilter | TaskSearch, options: PageOptions = {}): Pages<Task> {
     return new Pages(options, async ({ pageSize, pageToken }) => {
       checkOptions(filter, shapes.filter, 'filter');
       const { uniqueKey } = filter;
       if ('uniqueKey' in filter) checkConditions({ uniqueKey }, 'filter.');
       const request = { filter, pageSize, pageToken, includeLastError: true };
-      const page = await this.calls.ask(taskServiceListTasks, request, this.settings(options, shapes.page));
+      // An unset variable must not select all queues, or the tasks of all tenants.
+      if (!('queue' in filter) && 'group' in filter) checkConditions({ group: filter.group }, 'filter.');
+      const settings = this.settings(options, shapes.page);
+      const page = await ('queue' in filter
+        ? this.calls.ask(taskServiceListTasks, request, settings)
+        : this.calls.ask(taskServiceSearchTasks, request, settings));
       return { items: page.tasks.map((task) => toTask(task, this.codecs)), nextPageToken: page.nextPageToken };
     });
   }
@@ -696,6 +849,61 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
+  protected allFinished(ids: readonly string[], timeout: number, signal: AbortSignal | undefined): Promise<Outcomes> {
+    return waitForAll(this.waits, ids, timeout, signal);
+  }
+
+  /** @internal */
+  protected fileCalls(options: CallSettings | undefined): FileCalls {
+    const timeout = this.timeoutOf(options);
+    return (method, request, signal) => this.calls.ask(fileMethods[method], request, { timeout, signal });
+  }
+
+  /** Calls `send` once the tasks' files are stored, and at once if there is nothing to upload. */
+  private withUploads<Result>(
+    specs: readonly TaskSpecInit[],
+    options: CallSettings | undefined,
+    send: () => Promise<Result>,
+  ): Promise<Result> {
+    if (!specs.some(needsUpload)) return send();
+    return this.upload(specs, options).then(async (uploads) => {
+      try {
+        return await send();
+      } catch (error) {
+        if (outcomeOf(error) !== 'unknown') await uploads.abort();
+        throw error;
+      }
+    });
+  }
+
+  private async upload(specs: readonly TaskSpecInit[], options?: CallSettings, keepFor?: number): Promise<Uploads> {
+    // An invalid task fails before its streams are read.
+    const check = (spec: TaskSpecInit): void => checkSpec(withOwnPayload(spec), Infinity);
+    if (specs.length === 1) check(specs[0]!);
+    else mapTasks(specs, check);
+    const uploads = new Uploads(this.fileCalls(options), options?.signal);
+    await uploadInputs(uploads, specs, keepFor);
+    return uploads;
+  }
+
+  private async insertSpecs(
+    specs: readonly TaskSpecInit[],
+    uids: readonly string[],
+    insert: (rows: readonly OutboxRow[]) => Promise<void>,
+  ): Promise<readonly EnqueueResult[] | undefined> {
+    const toRows = (): OutboxRow[] => mapTasks(specs, (spec, index) => toRow(uids[index]!, spec));
+    const rows = toRows();
+    if (!specs.some(needsUpload)) return this.sendToOutbox(specs, uids, () => insert(rows));
+    const uploads = await this.upload(specs, undefined, outboxKeepFor);
+    try {
+      return await this.sendToOutbox(specs, uids, () => insert(toRows()));
+    } catch (error) {
+      await uploads.abort();
+      throw error;
+    }
+  }
+
+  /** @internal */
   protected outputResponses(...[request, signal]: Parameters<OutputSource>): ReturnType<OutputSource> {
     return this.follow(outputServiceStreamOutput, request, signal);
   }
@@ -723,14 +931,19 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /** @internal */
   protected sendOrSpool(spec: TaskSpecInit, options?: CallSettings): Promise<EnqueueResult | undefined> {
-    return this.requireSpool().enqueue(spec, this.settings(options));
+    const spool = this.requireSpool();
+    return spec.files?.length ? this.sendUnary(spec, options) : spool.enqueue(spec, this.settings(options));
   }
 
   /**
-   * A test queue takes the spec instead of inserting.
+   * A test queue takes the specs instead of inserting.
    * @internal
    */
-  protected async sendToOutbox(_spec: TaskSpecInit, insert: () => unknown): Promise<EnqueueResult | undefined> {
+  protected async sendToOutbox(
+    _specs: readonly TaskSpecInit[],
+    _uids: readonly string[],
+    insert: () => unknown,
+  ): Promise<readonly EnqueueResult[] | undefined> {
     await insert();
     return undefined;
   }
@@ -771,7 +984,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   ): Promise<EnqueuedTask> {
     checkIsTask(task);
     const [enqueued] = await enqueueThrough(this.middleware, [task], async ([final]) => {
-      const spec = specOf(final!, this.codecs);
+      const spec = uploadableSpecOf(final!, this.codecs);
       const span = traceSend(final!.queue, final!.type, 1);
       try {
         span?.inject(spec);
@@ -794,12 +1007,15 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   ): void {
     checkIsTask(task);
     if (options !== undefined) checkOptions(options, shapes.call);
-    if (this.middleware.length === 0) {
+    if (this.middleware.length === 0 && task.files === undefined) {
       const spec = specOf(task, this.codecs);
       return this.addTraced([spec], options, reject, (results, at) => resolve(this.enqueued(results[at]!, spec)));
     }
-    const send = ([final]: readonly NewTask[]): Promise<EnqueuedTask[]> =>
-      this.enqueueSpecs([specOf(final!, this.codecs)], options);
+    const send = ([final]: readonly NewTask[]): Promise<EnqueuedTask[]> => {
+      const specs = [uploadableSpecOf(final!, this.codecs)];
+      if (!needsUpload(specs[0]!)) return this.enqueueSpecs(specs, options);
+      return this.withUploads(specs, options, () => this.enqueueSpecs(specs, options));
+    };
     enqueueThrough(this.middleware, [task], send).then(([enqueued]) => resolve(enqueued!), reject);
   }
 
@@ -923,10 +1139,15 @@ function isFinished(state: TaskState | undefined): boolean {
   return state === 'completed' || state === 'cancelled' || state === 'dead';
 }
 
-/** An error about one of several tasks. */
-function inTask(index: number, error: unknown): unknown {
-  if (!(error instanceof PenstockError) || error.field === undefined) return error;
-  return withField(error, `tasks[${index}].${error.field}`, `tasks[${index}].${error.message}`);
+/** Like `map`, but an error names its task. */
+function mapTasks<From, To>(tasks: readonly From[], convert: (task: From, index: number) => To): To[] {
+  return Array.from(tasks, (task, index) => {
+    try {
+      return convert(task, index);
+    } catch (error) {
+      throw inTask(index, error);
+    }
+  });
 }
 
 /** For the caller of one task its field is `payload`, not `tasks[0].payload`. */

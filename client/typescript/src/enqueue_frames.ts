@@ -578,9 +578,10 @@ function unknown(code: ErrorCode, why: string): PenstockError {
 }
 
 function tooLarge(tasks: number, bytes: number, max: number): PenstockError {
+  const remedy = tasks === 1 ? 'pass large data in the option files' : 'call enqueueAll, which splits the tasks';
   return invalidField(
     tasks === 1 ? 'payload' : 'tasks',
-    `the request is ${bytes} bytes, but the broker accepts at most ${max}; see limits.message`,
+    `the request is ${bytes} bytes, but the broker accepts at most ${max}; see limits.message, or ${remedy}`,
     { limit: 'limits.message' },
   );
 }

@@ -57,6 +57,12 @@ export function withField(error: PenstockError, field: string, message: string):
   return new PenstockError(code, message, { field, limit, retryAfter, cause });
 }
 
+/** An error about one of several tasks. */
+export function inTask(index: number, error: unknown): unknown {
+  if (!(error instanceof PenstockError) || error.field === undefined) return error;
+  return withField(error, `tasks[${index}].${error.field}`, `tasks[${index}].${error.message}`);
+}
+
 /** An error about one field; its message begins with the field's name. */
 export function invalidField(field: string, problem: string, details: ErrorDetails = {}): PenstockError {
   return new PenstockError('INVALID_ARGUMENT', `${field}: ${problem}`, { ...details, field });

@@ -4,7 +4,9 @@ export type * from './cache/types';
 export { Client, EnqueuedTask, type ClientOptions } from './client';
 export type { EnqueueMiddleware } from './enqueue_middleware';
 export { PenstockError, type ErrorCode, type ErrorDetails } from './errors';
+export type * from './files/types';
 export type { JsonObject, JsonRequest, JsonValue } from './generic/types';
+export { PartialEnqueueError } from './many/partial_enqueue';
 export type * from './outbox/types';
 export type * from './output/types';
 export { Pages, type Page, type PageOptions } from './pages';
@@ -25,6 +27,7 @@ export type * from './workflows/types';
 export {
   Workflow,
   type GraphStepOptions,
+  type StepFiles,
   type StepPayload,
   type InputRef,
   type StepRef,

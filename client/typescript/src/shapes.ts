@@ -52,6 +52,7 @@ export const taskOptions: Shape<tasks.TaskOptions> = {
   headers: true,
   tags: true,
   contentType: true,
+  files: true,
 };
 
 export const enqueueOptions: Shape<tasks.EnqueueOptions> = { ...taskOptions, ...call };

@@ -2,6 +2,8 @@
 import { toCachePolicy } from './cache/policy';
 import { splitCost } from './costs/check';
 import { invalidField, PenstockError, shown } from './errors';
+import { toTaskFile } from './files/handle';
+import { refuseFiles, toDrafts } from './files/inputs';
 import {
   decodeTaskSpec,
   encodeTaskSpec,
@@ -20,7 +22,7 @@ import { noBytes, Reader, Writer } from './wire';
 
 /** Options that are fields of TaskSpec under the same name. */
 const copied = new Set(
-  Object.keys(shapes.taskOptions).filter((name) => !['maxAttempts', 'cache', 'withSignal'].includes(name)),
+  Object.keys(shapes.taskOptions).filter((name) => !['maxAttempts', 'cache', 'withSignal', 'files'].includes(name)),
 );
 
 /** Marks the task of a definition, whose payload type also describes what the handler receives. */
@@ -35,7 +37,7 @@ function toUniqueKey(unique: string | UniqueKey): UniqueKeyInit {
   return unique;
 }
 
-/** `known` lists the names that `options` may have. */
+/** `known` lists the names that `options` may have. With `mayUpload`, the caller uploads the spec's draft files. */
 export function toSpec(
   queue: string,
   type: string,
@@ -44,13 +46,16 @@ export function toSpec(
   codecs: Codecs | undefined,
   known = shapes.taskOptions,
   exact = false,
+  mayUpload = false,
 ): TaskSpecInit {
   if (options !== undefined) checkOptions(options, known);
   // The default cache key is a hash of the bytes, so equal values need the same encoding.
   const sortKeys = Boolean(options?.cache);
   const { bytes, contentType } = encodeValue(payload, codecs?.[type]?.payload, 'payload', sortKeys, exact);
   const spec: TaskSpecInit = { queue, type, payload: bytes, contentType };
-  if (options !== undefined) addOptions(spec, options);
+  if (options === undefined) return spec;
+  addOptions(spec, options);
+  if (options.files !== undefined) spec.files = toDrafts(options.files, mayUpload);
   return spec;
 }
 
@@ -61,11 +66,11 @@ export function checkIsTask(task: NewTask<AnyTasks, AnyCost>): void {
 }
 
 /** The spec of a task that is given as one object. */
-export function specOf(task: NewTask<AnyTasks, AnyCost>, codecs: Codecs | undefined): TaskSpecInit {
+export function specOf(task: NewTask<AnyTasks, AnyCost>, codecs: Codecs | undefined, mayUpload = false): TaskSpecInit {
   checkIsTask(task);
   const exact = (task as Typed)[typed];
   if (!mayHaveOptions(task)) return toSpec(task.queue, task.type, task.payload, undefined, codecs, undefined, exact);
-  const spec = toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask, exact);
+  const spec = toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask, exact, mayUpload);
   if ('parent' in task && task.parent !== undefined)
     throw invalidField('parent', 'cannot be set; enqueue a child with step.call');
   if ('signal' in task && task.signal !== undefined)
@@ -74,6 +79,11 @@ export function specOf(task: NewTask<AnyTasks, AnyCost>, codecs: Codecs | undefi
   spec.type = undefined;
   spec.workflow = { ...task.workflow, steps: task.workflow.steps.map((step) => stepOf(step, codecs)) };
   return spec;
+}
+
+/** For a caller that passes the spec to `uploadInputs` if it `needsUpload`. */
+export function uploadableSpecOf(task: NewTask<AnyTasks, AnyCost>, codecs: Codecs | undefined): TaskSpecInit {
+  return specOf(task, codecs, true);
 }
 
 /** A step of a graph. The builder leaves its task in `draft`, because only the sender knows the codecs. */
@@ -104,6 +114,7 @@ function mayHaveOptions(task: NewTask<AnyTasks, AnyCost>): boolean {
 
 /** Throws what the first enqueue of a defined task would throw. */
 export function checkDefinition(queue: string, type: string, options: TaskOptions<AnyCost>): void {
+  refuseFiles(options ?? {}, 'is not allowed in a definition; pass it to definition.with(payload, { files })');
   const spec = toSpec(queue, type, undefined, options, undefined);
   checkSpec(spec, 0);
   encodeTaskSpec(new Writer(), spec);
@@ -161,7 +172,11 @@ export function checkSpec(spec: TaskSpecInit, payloadMax: number): void {
   checkName(spec.workflow?.name ?? spec.type, 'type');
   const { payload, priority, cost, tags } = spec;
   const size = typeof payload === 'string' ? Buffer.byteLength(payload) : (payload?.length ?? 0);
-  if (size > payloadMax) throw invalidField('payload', `must be at most ${payloadMax} bytes, got ${size}`);
+  if (size > payloadMax)
+    throw invalidField(
+      'payload',
+      `must be at most ${payloadMax} bytes, got ${size}; pass large data in the option files`,
+    );
   if (priority !== undefined && !(priority >= 0 && priority <= 9)) {
     throw invalidField('priority', `must be 0 to 9, got ${shown(priority)}`);
   }
@@ -198,6 +213,8 @@ export function toTask(message: TaskMessage, codecs: Codecs | undefined): Task {
     spec,
     parent: spec.parent,
     resultBytes: result,
+    files: message.files.map(toTaskFile),
+    inputFiles: spec.files.map(toTaskFile),
     createTime: message.createTime!,
   };
   if (!task.withheld && task.resultContentType !== unavailableType) return task;

@@ -1,5 +1,6 @@
 import type { CachePolicy } from './cache/types';
 import type { ErrorCode } from './errors';
+import type { InputFiles, TaskFile } from './files/types';
 import type { Moment, Span } from './span';
 
 /**
@@ -113,6 +114,8 @@ export interface TaskOptions<Cost = number> {
   tags?: readonly string[] | undefined;
   /** What the payload is. Default: `application/json`, or `application/octet-stream` for a Uint8Array. */
   contentType?: string | undefined;
+  /** Input files, for data that is too large for the payload. A child or a follow-up task takes only `TaskFile`s. */
+  files?: InputFiles | undefined;
 }
 
 export interface EnqueueOptions<Cost = number> extends TaskOptions<Cost>, CallSettings {}
@@ -153,7 +156,16 @@ export type Resettable<Settings> = { [Name in keyof Settings]?: Settings[Name] |
  */
 export interface TaskChange<Cost = number> extends Omit<
   TaskOptions<Cost>,
-  'key' | 'uniqueKey' | 'keepInput' | 'cache' | 'withSignal' | 'retryPolicy' | 'headers' | 'workerLabels' | 'namedCosts'
+  | 'key'
+  | 'uniqueKey'
+  | 'keepInput'
+  | 'cache'
+  | 'withSignal'
+  | 'retryPolicy'
+  | 'headers'
+  | 'workerLabels'
+  | 'namedCosts'
+  | 'files'
 > {
   retryPolicy?: Resettable<RetryPolicy> | undefined;
   headers?: Readonly<Record<string, string | null>> | undefined;
@@ -337,6 +349,10 @@ export interface Task {
   release?: string;
   /** Present while the workflow is stopped. */
   stop?: WorkflowStop | undefined;
+  /** The output files of a completed task. Empty in lists. */
+  files?: TaskFile[];
+  /** Its input files, as long as the payload is kept. */
+  inputFiles?: TaskFile[];
   /** The workflow that enqueued the task. */
   parent?: TaskParent | undefined;
 }
@@ -354,7 +370,7 @@ export interface TaskKey {
   group?: string | undefined;
 }
 
-/** A task ID, a task, or a unique key. */
+/** A task ID, the uid of an outbox row, a task, or a unique key. */
 export type TaskTarget = string | { id: string } | TaskKey;
 
 /** What a deletion did with children, at any depth, and events. */
@@ -406,6 +422,9 @@ export interface TaskFilter {
   /** Only workflows with `stop`. */
   stopped?: boolean | undefined;
 }
+
+/** Selects tasks of all queues that the caller may read. */
+export type TaskSearch = Omit<TaskFilter, 'queue'>;
 
 /** A time that is not known exactly, in milliseconds from now. */
 export interface TimeEstimate {

@@ -1,10 +1,11 @@
 // Waits for tasks, thousands at a time. One wait is one call at the broker, made again when it was away.
 import { PenstockError } from './errors';
-import { taskServiceWaitTask, type Task } from './gen/messages';
+import { taskServiceWaitTask, taskServiceWaitTasks, type Task, type WaitTasksResponseEntry } from './gen/messages';
 import type { Selector } from './lookup';
 import { Calls } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
 import { backoff, elapsed } from './rpc/pause';
+import type { Turn } from './rpc/route';
 
 /** One call lasts at most this long; then it is made again. */
 const piece = 10 * 60_000;
@@ -40,8 +41,7 @@ export class Waits {
   ): Promise<Task> {
     const deadline = elapsed() + timeout;
     const connection = this.connection();
-    const { route } = connection.channel;
-    const since = route.turn;
+    const since = connection.channel.route.turn;
     connection.waits++;
     try {
       for (let failures = 0; ;) {
@@ -59,16 +59,47 @@ export class Waits {
           if (!('taskId' in selector)) selector = { taskId: task.taskId };
           failures = 0;
         } catch (error) {
-          const away = error instanceof PenstockError && /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/.test(error.code);
-          if (!away || elapsed() >= deadline) throw error;
-          if (this.failFast && (error.code !== 'UNAVAILABLE' || route.triedAll(since))) throw error;
-          const wait = route.pause(backoff(this.options.reconnect, ++failures), elapsed());
-          await connection.calls.sleep(Math.min(wait, deadline - elapsed()), signal);
+          await connection.calls.sleep(this.pauseAfter(error, connection, since, ++failures, deadline), signal);
         }
       }
     } finally {
       connection.waits--;
     }
+  }
+
+  /** Some of these tasks once they are finished, or none at the deadline. */
+  async waitForSome(
+    taskIds: readonly string[],
+    deadline: number,
+    signal: AbortSignal | undefined,
+  ): Promise<WaitTasksResponseEntry[]> {
+    const connection = this.connection();
+    const since = connection.channel.route.turn;
+    connection.waits++;
+    try {
+      for (let failures = 0; ;) {
+        const timeout = Math.min(Math.max(deadline - elapsed(), 0), piece);
+        try {
+          const options = { timeout: timeout + answerTime, signal, once: true, waits: true };
+          const { entries } = await connection.calls.ask(taskServiceWaitTasks, { taskIds, timeout }, options);
+          if (entries.length > 0 || elapsed() >= deadline) return entries;
+          failures = 0;
+        } catch (error) {
+          await connection.calls.sleep(this.pauseAfter(error, connection, since, ++failures, deadline), signal);
+        }
+      }
+    } finally {
+      connection.waits--;
+    }
+  }
+
+  /** How long to pause before a wait is retried. Throws `error` if the wait ends with it. */
+  private pauseAfter(error: unknown, { channel }: Connection, since: Turn, failures: number, deadline: number): number {
+    const { route } = channel;
+    const away = error instanceof PenstockError && /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/.test(error.code);
+    if (!away || elapsed() >= deadline) throw error;
+    if (this.failFast && (error.code !== 'UNAVAILABLE' || route.triedAll(since))) throw error;
+    return Math.min(route.pause(backoff(this.options.reconnect, failures), elapsed()), deadline - elapsed());
   }
 
   /** Runs a long stream on a connection that has room for it. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import pg from 'pg';
-import { Client, defineTask, Workflow, type OutboxRow, type TaskOptions, type Transaction } from '../src/index';
+import { Client, defineTask, Worker, Workflow, type OutboxRow, type TaskOptions, type Transaction } from '../src/index';
 import { TestBroker, TestQueue } from '../src/testing';
 
 const receipt = defineTask<{ order: number }, string>('mail', 'mail.receipt');
@@ -141,4 +141,43 @@ test('a test queue replaces the table', async (t) => {
   t.after(() => queue.close());
   await queue.client.enqueueIn(noInsert, task);
   queue.assertEnqueued(receipt, { order: 42 });
+});
+
+test('a uid is a UUIDv7, and names its task in a test queue', async () => {
+  const queue = new TestQueue({ worker: new Worker().handle(receipt, ({ order }) => `sent ${order}`), inline: true });
+  const before = Date.now();
+  const uid = await queue.client.enqueueIn(noInsert, task);
+  assert.match(uid, /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/);
+  assert.ok(parseInt(uid.replace('-', '').slice(0, 12), 16) >= before);
+  assert.equal(await queue.client.result(receipt, uid), 'sent 42');
+  const uids = await queue.client.enqueueAllIn(noInsert, [receipt.with({ order: 1 })]);
+  assert.deepEqual(await queue.client.waitAll(uids), [{ status: 'fulfilled', value: 'sent 1' }]);
+});
+
+test('enqueueAllIn inserts in order, with statements of bounded size', async () => {
+  const statements: unknown[][] = [];
+  const query = (sql: string, values: unknown[]): Promise<number> => {
+    assert.ok(sql.endsWith(`$${values.length})`));
+    return Promise.resolve(statements.push(values));
+  };
+  const large = { queue: 'q', type: 't', payload: Buffer.alloc(600_000) };
+  const tasks = [...Array.from({ length: 260 }, () => task), large, large];
+  const uids = await client.enqueueAllIn({ query }, tasks.values());
+  assert.deepEqual(
+    statements.map((values) => values.length / 5),
+    [256, 4, 1, 1],
+  );
+  assert.deepEqual(
+    statements.flat().filter((_, at) => at % 5 === 0),
+    uids,
+  );
+  const rows: OutboxRow[] = [];
+  const two = await client.enqueueAllIn((row) => Promise.resolve(rows.push(row)), [task, task]);
+  assert.deepEqual([two, JSON.parse(rows[1]!.options).group], [rows.map(({ uid }) => uid), 'tenant']);
+});
+
+test('enqueueAllIn validates all tasks before the first insert', async () => {
+  const tasks = [...Array.from({ length: 300 }, () => task), receipt.with({ order: 1 }, { priority: 10 })];
+  await assert.rejects(client.enqueueAllIn(noInsert, tasks), { field: 'tasks[300].priority' });
+  assert.deepEqual(await client.enqueueAllIn(noInsert, []), []);
 });

@@ -19,7 +19,7 @@ from harness.waiting import LIMIT, until
 from relay_case import RELAY
 
 SUPPORT = Path(__file__).resolve().parents[2] / "support"
-UUID = r"^[0-9a-f]{8}-[0-9a-f]{4}-[14][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$"
+UUID = r"^[0-9a-f]{8}-[0-9a-f]{4}-[147][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$"
 
 
 def reserve_port(stack: ExitStack) -> int:

@@ -97,6 +97,7 @@ class Orms(RelayCase):
                 self.assertEqual(payload_of(receipt), b'{"order":42}')
                 self.assertEqual((payload_of(binary), binary["group"]), (bytes(range(256)), "é😀'\\?"))
                 self.assert_empty("mail")
+                self.assertEqual([int(payload_of(spec)) for spec in self.consume(259, "bulk")], list(range(259)))
 
     def test_postgres_and_the_types(self) -> None:
         self.run_recipes(Postgres, "postgresql")

@@ -2,8 +2,8 @@
 import { invalidField, shown } from '../errors';
 import { checkOptions } from '../options';
 import { hasMethod, ormInserter, type Insert } from './orms';
-import { mysql, postgres, quoted, statement, valuesOf } from './statement';
-import type { MysqlConnection, OutboxOptions, PgClient, Transaction } from './types';
+import { mysql, postgres, quoted, statement, statementsOf, valuesOf } from './statement';
+import type { MysqlConnection, OutboxOptions, OutboxRow, PgClient, Transaction } from './types';
 
 const tableName = /^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,55}$/;
 const expected =
@@ -14,7 +14,15 @@ const inTransaction = 1;
 const autocommit = 2;
 const noActiveSqlTransaction = '25P01';
 
-export function inserterFor(tx: Transaction, options: OutboxOptions): Insert {
+/** Validates `tx`, and returns a function that inserts any number of rows in order. */
+export function inserterFor(tx: Transaction, options: OutboxOptions): (rows: readonly OutboxRow[]) => Promise<void> {
+  const insert = statementRunner(tx, options);
+  return async (rows) => {
+    for (const batch of statementsOf(rows)) await insert(batch);
+  };
+}
+
+function statementRunner(tx: Transaction, options: OutboxOptions): Insert {
   checkOptions(options, ['table']);
   // Errors do not show `tx`, which contains the password.
   if (Object(tx) !== tx) throw invalidField('tx', expected);
@@ -25,16 +33,16 @@ export function inserterFor(tx: Transaction, options: OutboxOptions): Insert {
   }
   const adapter = ormInserter(tx, table);
   if (adapter !== undefined) return adapter;
-  if (typeof tx !== 'function') return driverInserter(tx, table);
-  const insert = functionInserter(tx, options);
-  return (row) => confirm(insert(row));
+  return typeof tx === 'function' ? functionInserter(tx, options) : driverInserter(tx, table);
 }
 
-function functionInserter(insert: Insert, { table }: OutboxOptions): Insert {
+function functionInserter(insert: (row: OutboxRow) => unknown, { table }: OutboxOptions): Insert {
   // A transaction of Postgres.js is a function, but calling it inserts nothing.
   if ('raw' in insert || 'unsafe' in insert) throw invalidField('tx', expected);
   if (table !== undefined) throw invalidField('table', 'does not apply to a function; name the table there');
-  return insert;
+  return async (rows) => {
+    for (const row of rows) await confirm(insert(row), 1);
+  };
 }
 
 function driverInserter(tx: object, table: string): Insert {
@@ -45,16 +53,16 @@ function driverInserter(tx: object, table: string): Insert {
     // A callback API would not report a failed insert.
     if ('promise' in tx || !hasMethod(tx, 'execute')) throw invalidField('tx', expected);
     const connection = tx as MysqlConnection;
-    return async (row) => {
+    return async (rows) => {
       if (await mysqlAutocommits(connection)) throw noTransaction('connection.beginTransaction()');
-      await confirm(connection.execute(statement(table, mysql), valuesOf(row)));
+      await confirm(connection.execute(statement(table, mysql, rows), valuesOf(rows)), rows.length);
     };
   }
   if (!hasMethod(tx, 'query')) throw invalidField('tx', expected);
   const client = tx as PgClient;
-  return async (row) => {
+  return async (rows) => {
     if (await pgAutocommits(client, table)) throw noTransaction("client.query('BEGIN')");
-    await confirm(client.query(statement(table, postgres), valuesOf(row)));
+    await confirm(client.query(statement(table, postgres, rows), valuesOf(rows)), rows.length);
   };
 }
 
@@ -82,13 +90,13 @@ async function pgAutocommits(client: PgClient & { getTransactionStatus?(): unkno
 }
 
 /** Most ORMs run a query only when it is awaited or executed, so a function that returns may have inserted nothing. */
-async function confirm(returned: unknown): Promise<void> {
+async function confirm(returned: unknown, rows: number): Promise<void> {
   const result = await returned;
   if (['execute', 'run', 'toSQL'].some((method) => hasMethod(result, method)) || typeof result === 'function') {
     throw invalidField('tx', 'returned a query without running it; call its execute() or run(), and return the result');
   }
   // Synchronous SQLite drivers return the number of rows.
-  if (!hasMethod(returned, 'then') && Number((result as { changes?: unknown } | undefined)?.changes) !== 1) {
+  if (!hasMethod(returned, 'then') && Number((result as { changes?: unknown } | undefined)?.changes) !== rows) {
     throw invalidField('tx', "returned no promise, so the insert may not have run; return the query's promise");
   }
   if (result === undefined) {

@@ -3,7 +3,8 @@ import { invalidField } from '../errors';
 import { mysql, postgres, statement, valuesOf, type Syntax } from './statement';
 import type { OutboxRow } from './types';
 
-export type Insert = (row: OutboxRow) => unknown;
+/** Runs one statement. */
+export type Insert = (rows: OutboxRow[]) => unknown;
 
 interface Prisma {
   _activeProvider?: string;
@@ -14,12 +15,12 @@ type Drizzle = { resultKind?: string } & ({ execute(query: object): unknown } | 
 
 interface Knex {
   isTransaction?: boolean;
-  table(name: string): { insert(row: OutboxRow): unknown };
+  table(name: string): { insert(rows: OutboxRow[]): unknown };
 }
 
 interface Kysely {
   isTransaction: boolean;
-  insertInto(table: string): { values(row: OutboxRow): { execute(): unknown } };
+  insertInto(table: string): { values(rows: OutboxRow[]): { execute(): unknown } };
 }
 
 interface TypeOrmManager {
@@ -51,7 +52,7 @@ function requireTransaction(isTransaction: boolean | undefined, orm: string, met
 function prisma(tx: Prisma, table: string): Insert {
   requireTransaction(!hasMethod(tx, '$connect'), 'Prisma', '$transaction(async (tx) => ...)');
   const syntax = tx._activeProvider === 'mysql' || tx._activeProvider === 'sqlite' ? mysql : postgres;
-  return (row) => tx.$executeRawUnsafe(statement(table, syntax), ...valuesOf(row));
+  return (rows) => tx.$executeRawUnsafe(statement(table, syntax, rows), ...valuesOf(rows));
 }
 
 function drizzle(tx: Drizzle, table: string): Insert {
@@ -59,8 +60,8 @@ function drizzle(tx: Drizzle, table: string): Insert {
   if (tx.resultKind === 'sync') {
     throw invalidField('tx', 'a synchronous transaction cannot await the insert; use an asynchronous SQLite driver');
   }
-  return (row) => {
-    const toQuery = (syntax: Syntax): object => ({ sql: statement(table, syntax), params: valuesOf(row) });
+  return (rows) => {
+    const toQuery = (syntax: Syntax): object => ({ sql: statement(table, syntax, rows), params: valuesOf(rows) });
     const query = { getSQL: (): object => ({ toQuery }) };
     return 'execute' in tx ? tx.execute(query) : tx.run(query);
   };
@@ -68,20 +69,20 @@ function drizzle(tx: Drizzle, table: string): Insert {
 
 function knex(tx: Knex, table: string): Insert {
   requireTransaction(tx.isTransaction, 'Knex', 'transaction()');
-  return (row) => tx.table(table).insert(row);
+  return (rows) => tx.table(table).insert(rows);
 }
 
 function kysely(tx: Kysely, table: string): Insert {
   requireTransaction(tx.isTransaction, 'Kysely', 'transaction().execute()');
-  return (row) => tx.insertInto(table).values(row).execute();
+  return (rows) => tx.insertInto(table).values(rows).execute();
 }
 
 function typeOrm(manager: TypeOrmManager, table: string): Insert {
   requireTransaction(manager.queryRunner?.isTransactionActive, 'TypeORM', 'transaction()');
   const { driver } = manager.connection;
-  const sql = statement(table, {
+  const syntax: Syntax = {
     escapeName: (name) => driver.escape(name),
     escapeParam: (index) => driver.createParameter('', index),
-  });
-  return (row) => manager.query(sql, valuesOf(row));
+  };
+  return (rows) => manager.query(statement(table, syntax, rows), valuesOf(rows));
 }

@@ -1,5 +1,5 @@
-// The result of an `emit` that waits or fails. Handlers often call `emit` from callbacks without awaiting it, so its
-// rejection must neither end the process nor go unnoticed.
+// The result of an `attach`, or of an `emit` that waits or fails. Handlers often call these from callbacks without
+// awaiting them, so a rejection must neither end the process nor go unnoticed.
 import { scopes } from '../steps/scope';
 
 /** `await` calls the `then` of a subclass, unlike that of a native promise. */
@@ -16,9 +16,9 @@ class ObservedPromise<Value> extends Promise<Value> {
   }
 }
 
-export class Receipt {
-  readonly promise: Promise<void>;
-  resolve!: () => void;
+export class Receipt<Value = void> {
+  readonly promise: Promise<Value>;
+  resolve!: (value: Value) => void;
   private rejectPromise!: (error: Error) => void;
   private subscribed = false;
   private error: Error | undefined;
@@ -26,7 +26,7 @@ export class Receipt {
   /** `onSeen` is called when an error has reached the caller. */
   constructor(private readonly onSeen: (error: Error) => void) {
     this.promise = scopes.run({}, () => {
-      const promise = new ObservedPromise<undefined>((resolve, rejectPromise) =>
+      const promise = new ObservedPromise<Value>((resolve, rejectPromise) =>
         Object.assign(this, { resolve, rejectPromise }),
       );
       promise.catch(() => undefined);

@@ -1,6 +1,7 @@
 // A sandbox process as the worker sees it. It leads a process group, which is killed when it exits.
 import { spawn, type ChildProcess } from 'node:child_process';
 import type { PenstockError } from '../errors';
+import { abortTimeout } from '../files/calls';
 import { countItems } from '../output/sizes';
 import { clearTimeout, setTimeout } from '../timers';
 import type { Logger } from '../worker/logger';
@@ -125,8 +126,8 @@ export class Child {
     const result = await this.forward(call).then(
       (response) => ({ response }),
       (error: unknown) => {
-        const { code, message } = error as PenstockError;
-        return { error: { code, message } };
+        const { code, message, field, limit } = error as PenstockError;
+        return { error: { code, message, field, limit } };
       },
     );
     if (this.process.connected) this.send({ kind: 'response', id, ...result });
@@ -134,7 +135,13 @@ export class Child {
 
   private async forward(call: RelayedCall): Promise<unknown> {
     if ('step' in call) return this.task!.sendStep(call.step);
-    const { reports } = this.links!;
+    const { reports, files } = this.links!;
+    if ('file' in call)
+      return files(
+        call.file,
+        call.request,
+        call.file === 'abort' ? AbortSignal.timeout(abortTimeout) : this.task!.signal,
+      );
     if ('cost' in call) return reports.reportCost(call.cost);
     this.itemsInFlight = countItems(call.output.writes ?? []);
     const result = await reports.emit(call.output);

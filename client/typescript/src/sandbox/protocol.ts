@@ -1,5 +1,6 @@
 // Messages between a worker and its sandbox processes. Each travels as `{ penstock: message }`, because application
 // code may call `process.send` too.
+import type { FileMethod, FileRequest } from '../files/calls';
 import type { Delivery, ReportCostRequestInit } from '../gen/messages';
 import type { OutputBatch } from '../output/sender';
 import type { ErrorReport } from '../worker/error_report';
@@ -10,7 +11,7 @@ export type ToChild =
   | { kind: 'run'; delivery: Delivery; index: number; limits: Limits; draining: boolean; isDurable: boolean }
   | { kind: 'drain' }
   | { kind: 'cancel'; reason: CancelReason }
-  | { kind: 'response'; id: number; response?: unknown; error?: Omit<PlainError, 'field'> }
+  | { kind: 'response'; id: number; response?: unknown; error?: PlainError & { limit: string | undefined } }
   | { kind: 'stop' };
 
 export interface Ready {
@@ -33,7 +34,11 @@ export interface Finished {
   residentBytes: number;
 }
 
-export type RelayedCall = { step: StepRequest } | { output: OutputBatch } | { cost: ReportCostRequestInit };
+export type RelayedCall =
+  | { step: StepRequest }
+  | { output: OutputBatch }
+  | { cost: ReportCostRequestInit }
+  | { file: FileMethod; request: FileRequest<FileMethod> };
 
 export type FromChild =
   | Ready

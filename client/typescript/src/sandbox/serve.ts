@@ -1,6 +1,7 @@
 // The inside of a sandbox process: runs the worker's handlers, one task at a time.
 import { EventEmitter, once } from 'node:events';
 import { PenstockError } from '../errors';
+import { untilAborted } from '../files/calls';
 import { Writer } from '../wire';
 import { reportError, toError } from '../worker/error_report';
 import { Executor } from '../worker/executor';
@@ -27,7 +28,7 @@ async function relay<Response>(call: RelayedCall): Promise<Response> {
   const id = ++lastCall;
   send({ kind: 'call', id, call });
   const [{ response, error }] = (await once(responses, String(id))) as [Extract<ToChild, { kind: 'response' }>];
-  if (error !== undefined) throw new PenstockError(error.code, error.message);
+  if (error !== undefined) throw new PenstockError(error.code, error.message, error);
   return response as Response;
 }
 
@@ -47,6 +48,7 @@ export async function serveSandbox(registry: Registry, { codecs, enqueueMiddlewa
       logger,
       steps: { send: (step) => relay({ step }) },
       reports: { emit: (output) => relay({ output }), reportCost: (cost) => relay({ cost }) },
+      files: (file, request, signal) => untilAborted(relay({ file, request }), signal),
     };
     current = new TaskContext(delivery, index, links);
     if (isDurable) executor.durableTypes.add(current.type);

@@ -1,4 +1,4 @@
-// The connection on which a worker sends the step RPCs, output and cost reports of its handlers.
+// The connection on which a worker sends the step RPCs, output, files and cost reports of its handlers.
 import { PenstockError } from '../errors';
 import { Calls, isRefusedForNow } from '../rpc/calls';
 import { Channel } from '../rpc/channel';

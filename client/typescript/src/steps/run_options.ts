@@ -1,6 +1,7 @@
 // Validates the options of `step.run`. The broker would see an invalid retry policy only after the body has failed.
 import { checkCosts } from '../costs/check';
 import { invalidField, shown } from '../errors';
+import { isPermanentFileError } from '../files/permanent';
 import { encodeRetryPolicy, type ApplyStepRequestRunInit } from '../gen/messages';
 import { checkOptions } from '../options';
 import * as shapes from '../shapes';
@@ -60,7 +61,7 @@ export function isPostponement(thrown: unknown): boolean {
 export function retryAfter(thrown: unknown, attempt: number, retryPolicy?: RetryPolicy): ApplyStepRequestRunInit {
   if (retryPolicy === undefined || isPostponement(thrown)) return {};
   // The policy of a single attempt keeps later runs from starting the body again.
-  if (isInstance(thrown, RejectError) && retryPolicy.maxAttempts !== 1) return {};
+  if ((isInstance(thrown, RejectError) || isPermanentFileError(thrown)) && retryPolicy.maxAttempts !== 1) return {};
   if (!isInstance(thrown, RetryError)) return { retryPolicy, attempt };
   return { retryPolicy, attempt, retryAfter: orElse(() => toDelay(thrown.delay!), undefined), cool: thrown.cool };
 }

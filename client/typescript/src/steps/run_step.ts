@@ -62,6 +62,7 @@ export class RunStep implements Action {
     try {
       value = await this.callBody(name, scope, attempt);
       if (scope.pendingFollowUps !== undefined) await Promise.all(scope.pendingFollowUps);
+      if (this.task.transfers !== undefined) await this.task.transfers.flushStep(scope);
     } catch (error) {
       scope.failed = true;
       if (this.task.cancelReason !== undefined) throw new ApplicationError(error);
@@ -145,7 +146,7 @@ export class RunStep implements Action {
     if (data.length <= this.limits.result) return { data, contentType };
     throw invalidField(
       'result',
-      `must be at most ${this.limits.result} bytes, got ${data.length}; store it elsewhere and return a reference`,
+      `must be at most ${this.limits.result} bytes, got ${data.length}; store large data with task.attach, and return its TaskFile`,
     );
   }
 }

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { entriesOf } from '../files/inputs';
 import { decodeDelivery, encodeDelivery } from '../gen/messages';
 import { fromJson } from '../json/decode';
 import { checkOptions } from '../options';
@@ -8,7 +9,10 @@ import type { AnyTasks, NamedCosts, TaskMap } from '../task_types';
 import type { CancelReason } from '../worker/outcomes';
 import { defaultLimits, type ReportLinks, type ToThread } from '../worker/protocol';
 import { TaskContext } from '../worker/task_context';
-import { overTheWire, toRecorded, type RecordedTask } from './recorded';
+import { FileStore } from './file_store';
+import { overTheWire, toRecorded, type RecordedFile, type RecordedTask } from './recorded';
+
+type FakeContent = string | URL | Uint8Array;
 
 export interface FakeTaskOptions extends Partial<
   Pick<
@@ -20,6 +24,8 @@ export interface FakeTaskOptions extends Partial<
   checkpoint?: string | Uint8Array;
   /** Sets `timeLeft`. The signal is aborted only by `cancel`. */
   runTimeout?: Span;
+  /** The input files by name. A string is a path. */
+  files?: Readonly<Record<string, FakeContent | { source: FakeContent; contentType?: string }>>;
   /** For follow-up tasks. */
   codecs?: Codecs;
 }
@@ -35,6 +41,8 @@ export interface FakeTask<Types extends TaskMap<Types> = AnyTasks> extends TaskC
     readonly output: unknown[];
     /** The reported totals. */
     readonly costs: NamedCosts;
+    /** The attached files by name. */
+    readonly files: Readonly<Record<string, RecordedFile>>;
   };
   /** Aborts `signal`. */
   cancel(reason?: CancelReason): void;
@@ -55,12 +63,15 @@ export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeT
     'fencingToken',
     'checkpoint',
     'runTimeout',
+    'files',
     'codecs',
   ]);
   const { id = randomUUID(), attempt = 1, maxAttempts = 20, fencingToken = 1n, checkpoint, runTimeout } = options;
   const { queue = 'test', type = 'test', key, group, headers, tags, codecs } = options;
   checkCodecs(codecs);
-  const spec = { queue, type, key, group, headers, tags };
+  const store = new FileStore();
+  const files = entriesOf(options.files ?? {}).map(([name, source]) => store.add(name, source));
+  const spec = { queue, type, key, group, headers, tags, files };
   const delivery = {
     taskId: id,
     attempt,
@@ -79,7 +90,10 @@ export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeT
     costs: {},
     get enqueued() {
       const { followUps } = task;
-      return followUps?.first(followUps.count).map((each) => toRecorded(each, codecs)) ?? [];
+      return followUps?.first(followUps.count).map((each) => toRecorded(each, codecs, store)) ?? [];
+    },
+    get files() {
+      return store.toRecorded(store.attachedTo(id));
     },
   };
   let lastCheckpoint: Uint8Array | string | undefined;
@@ -105,9 +119,12 @@ export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeT
   const task = new TaskContext(overTheWire(delivery, encodeDelivery, decodeDelivery), 0, {
     tell,
     reports,
+    files: store.calls,
     limits: defaultLimits,
     codecs,
     enqueueMiddleware: [],
   });
+  store.addTask(id, files);
+  store.onStart(id, task.delivery.fencingToken);
   return Object.assign(task, { recorded });
 }

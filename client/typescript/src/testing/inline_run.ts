@@ -76,15 +76,17 @@ export class InlineRun {
     };
     const { codecs, enqueueMiddleware, logger } = this.settings;
     const reports = { emit: this.store.emit.bind(this.store), reportCost: () => undefined };
-    const links: ContextLinks = { tell, reports, limits: defaultLimits, codecs, enqueueMiddleware, logger };
+    const files = this.store.files.calls;
+    const links: ContextLinks = { tell, reports, files, limits: defaultLimits, codecs, enqueueMiddleware, logger };
     const tasks = stored.map((task, index) => {
       task.state = 'running';
       task.attempt++;
       this.store.outputs.get(task.taskId)!.restart(task.attempt);
+      this.store.files.onStart(task.taskId, ++lastFencingToken);
       return new TaskContext(
         {
           ...task,
-          fencingToken: ++lastFencingToken,
+          fencingToken: lastFencingToken,
           runTimeout: task.spec.runTimeout,
           hasSteps: false,
           firstStep: '',

@@ -4,6 +4,7 @@ import { PenstockError } from '../errors';
 import * as api from '../gen/messages';
 import type { Selector } from '../lookup';
 import { checkSpec } from '../task_spec';
+import { FileStore } from './file_store';
 import { overTheWire } from './recorded';
 import { RecordedOutput } from './recorded_output';
 
@@ -28,6 +29,9 @@ export class TaskStore {
   readonly outputs = new Map<string, RecordedOutput>();
   /** Those that each task's checkpoint has stored. */
   readonly followUps = new Map<string, api.TaskSpec[]>();
+  readonly files = new FileStore();
+  /** Task IDs by the uids of their outbox rows. */
+  private readonly uids = new Map<string, string>();
   /** Moves only by `advance`. */
   private advanced = 0;
   private readonly origin = Date.now();
@@ -38,11 +42,12 @@ export class TaskStore {
   }
 
   /** Stores all tasks or none. */
-  add(inits: readonly api.TaskSpecInit[]): api.EnqueueResult[] {
+  add(inits: readonly api.TaskSpecInit[], uids?: readonly string[]): api.EnqueueResult[] {
     const specs = inits.map((init) => {
       if (init.workflow !== undefined) throw notModeled('workflows');
       if (init.signal !== undefined) throw notModeled('signals');
       checkSpec(init, payloadMax);
+      this.files.checkExist(init.files ?? [], 'files');
       return overTheWire(init, api.encodeTaskSpec, api.decodeTaskSpec);
     });
     const conflict = specs.find((spec, at) => {
@@ -50,9 +55,13 @@ export class TaskStore {
       return this.duplicateOf(spec) !== undefined || specs.slice(0, at).some((other) => sameUniqueKey(spec, other));
     });
     if (conflict !== undefined) throw notModeled(`uniqueKey.conflict '${conflict.uniqueKey!.conflict}'`);
-    return specs.map((spec) => {
+    return specs.map((spec, index) => {
       const duplicate = this.duplicateOf(spec);
       const { taskId } = duplicate ?? this.insert(spec);
+      if (uids !== undefined) {
+        this.uids.set(uids[index]!, taskId);
+        this.files.addAlias(uids[index]!, taskId);
+      }
       const cache = spec.cache && { status: 'miss' as const, key: spec.cache.key || taskId, refreshTaskId: '' };
       return { taskId, duplicate: duplicate !== undefined, replaced: false, cache };
     });
@@ -61,7 +70,7 @@ export class TaskStore {
   find(selector: Selector): StoredTask | undefined {
     const fitsType = ({ spec }: StoredTask): boolean => (selector.type ?? spec.type) === spec.type;
     if ('taskId' in selector) {
-      const task = this.tasks.get(selector.taskId);
+      const task = this.tasks.get(this.uids.get(selector.taskId) ?? selector.taskId);
       if (task === undefined || fitsType(task)) return task;
       const problem = `task ${task.taskId} has the type '${task.spec.type}', not '${selector.type}'`;
       throw new PenstockError('FAILED_PRECONDITION', problem);
@@ -109,6 +118,7 @@ export class TaskStore {
 
   saveCheckpoint(taskId: string, checkpoint: Uint8Array | string, followUps: readonly api.TaskSpecInit[]): void {
     this.tasks.get(taskId)!.checkpoint = Buffer.from(checkpoint);
+    this.files.onCheckpoint(taskId);
     this.followUps.set(
       taskId,
       followUps.map((spec) => overTheWire(spec, api.encodeTaskSpec, api.decodeTaskSpec)),
@@ -136,6 +146,7 @@ export class TaskStore {
       task.attempt--;
       this.schedule(task, snoozed?.delay ?? 0);
     }
+    task.files = this.files.onEnd(task);
     if (failed?.cool ?? snoozed?.cool) throw notModeled('cooldowns (the option cool)');
   }
 
@@ -163,6 +174,7 @@ export class TaskStore {
     this.schedule(task, spec.runTime === undefined ? (spec.delay ?? 0) : this.delayUntil(spec.runTime));
     this.tasks.set(task.taskId, task);
     this.outputs.set(task.taskId, new RecordedOutput());
+    this.files.addTask(task.taskId, spec.files);
     this.unfinished.add(task);
     return task;
   }

@@ -5,13 +5,15 @@ import { Client } from '../client';
 import { invalidField, PenstockError, shown } from '../errors';
 import { brand } from '../identity';
 import { selectorOf, type Selector } from '../lookup';
+import type { Outcomes } from '../many/wait_all';
 import { checkOptions } from '../options';
 import { decodeValue, encodeValue, type Codecs } from '../payload';
 import { defaultEndpoint } from '../rpc/endpoint';
 import { toMillis, type Span } from '../span';
+import type { Items } from '../steps/types';
 import type { TaskArguments, TaskDefinition } from '../task_definition';
 import { toTask } from '../task_spec';
-import type { AnyTasks, TaskMap } from '../task_types';
+import type { AnyTasks, CallSettings, NewTask, TaskMap } from '../task_types';
 import { Worker } from '../worker/worker';
 import { InlineRun } from './inline_run';
 import { toRecorded, type RecordedTask } from './recorded';
@@ -67,7 +69,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
     const tasks = [...this.#store.tasks.values()].filter(
       ({ spec }) => target === undefined || spec.type === typeOf(target),
     );
-    return tasks.map(({ spec }) => toRecorded(spec, this.#codecs));
+    return tasks.map(({ spec }) => toRecorded(spec, this.#codecs, this.#store.files));
   }
 
   /** Returns the first task of this type, with an equal payload if one is given. Throws if there is none. */
@@ -151,20 +153,35 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
   #task(selector: Selector): Promise<StoredTask> {
     const task = this.#store.find(selector);
     const name = 'taskId' in selector ? selector.taskId : `with the unique key ${shown(selector.uniqueKey)}`;
-    return task ? Promise.resolve(task) : Promise.reject(new PenstockError('NOT_FOUND', `task ${name} not found`));
+    return task ? Promise.resolve(task) : Promise.reject(notFound(name));
   }
 
   /** Every call of a client reaches the network through one of these. */
   #clientMethods(inline: boolean): object {
+    /** Those of `enqueueAll` calls, which must not take the error of a run for a rejected request. */
+    const runsLater = new WeakSet<CallSettings>();
     const add: Client['add'] = (specs, options, reject, resolve) => {
       options?.signal?.throwIfAborted();
       const results = this.#store.add(specs);
-      if (inline) this.runUntilIdle().then(() => resolve(results, 0), reject);
+      if (inline && !runsLater.has(options!)) this.runUntilIdle().then(() => resolve(results, 0), reject);
       else resolve(results, 0);
     };
     const sendUnary: Client['sendUnary'] = (spec, options) =>
       new Promise((resolve, reject) => add([spec], options, reject, (results) => resolve(results[0])));
-    const sendToOutbox: Client['sendToOutbox'] = (spec) => sendUnary(spec);
+    const original = this.client.enqueueAll.bind(this.client) as Client['enqueueAll'];
+    const enqueueAll = async (tasks: Items<NewTask>, given: CallSettings = {}): Promise<unknown> => {
+      const options = { ...given };
+      runsLater.add(options);
+      const enqueued = await original(tasks, options);
+      if (inline) await this.runUntilIdle();
+      return enqueued;
+    };
+    const sendToOutbox: Client['sendToOutbox'] = async (specs, uids) => {
+      const results = this.#store.add(specs, uids);
+      if (inline) await this.runUntilIdle();
+      return results;
+    };
+    const fileCalls: Client['fileCalls'] = () => this.#store.files.calls;
     const invalidate: Client['invalidate'] = () => Promise.resolve(false);
     const finished: Client['finished'] = async (selector) => {
       const task = await this.#task(selector);
@@ -174,6 +191,14 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
         'FAILED_PRECONDITION',
         `task ${task.taskId} is ${task.state}; first call ${remedy} with a worker for the queue '${task.spec.queue}'`,
       );
+    };
+    const allFinished: Client['allFinished'] = async (ids) => {
+      const outcomes: Outcomes = new Map();
+      for (const taskId of ids) {
+        const exists = this.#store.find({ taskId }) !== undefined;
+        outcomes.set(taskId, exists ? await finished({ taskId }, {}) : notFound(taskId));
+      }
+      return outcomes;
     };
     const get: Client['get'] = async (target) => toTask(await this.#task(selectorOf(target)), this.#codecs);
     const { outputs } = this.#store;
@@ -186,21 +211,28 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       yield { response: { taskId: task.taskId, entries: entries.slice(afterPosition), task } };
     };
     const other = (): never => {
-      throw notModeled('calls other than enqueue, enqueueMany, get, stream, wait and result');
+      throw notModeled('calls other than enqueues, waits, get, stream, openFile and download');
     };
     const unmodeled = { settings: other, watch: other, subscribe: other };
     return {
       add,
       sendUnary,
       sendOrSpool: sendUnary,
+      enqueueAll,
       sendToOutbox,
+      fileCalls,
       invalidate,
       finished,
+      allFinished,
       get,
       outputResponses,
       ...unmodeled,
     };
   }
+}
+
+function notFound(name: string): PenstockError {
+  return new PenstockError('NOT_FOUND', `task ${name} not found`);
 }
 
 function typeOf(target: string | { type: string }): string {

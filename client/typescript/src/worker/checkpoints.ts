@@ -116,7 +116,7 @@ export class Checkpoints {
     const state = typeof given === 'string' ? Buffer.from(given) : new Uint8Array(given);
     const max = this.links.limits.checkpoint;
     if (state.length <= max) return state;
-    const problem = `must be at most ${max} bytes (the broker's limits.checkpoint), got ${state.length}; store it elsewhere and save a reference`;
+    const problem = `must be at most ${max} bytes (the broker's limits.checkpoint), got ${state.length}; store large data with task.attach, and save the returned TaskFile`;
     throw invalidField('checkpoint', problem, { limit: 'limits.checkpoint' });
   }
 }

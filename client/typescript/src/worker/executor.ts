@@ -147,11 +147,14 @@ function settleAfterFollowUps(settle: Settle, task: TaskContext, returned: boole
 }
 
 function settleAfterReports(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {
-  const { output, costs } = task;
-  if (output === undefined && costs === undefined) return settle(task, returned, value);
+  const { output, costs, transfers } = task;
+  if (output === undefined && costs === undefined && transfers === undefined) return settle(task, returned, value);
   task.end();
-  void Promise.all([output?.finish(returned, value), costs?.flush()]).then(([error]) =>
-    error === undefined ? settle(task, returned, value) : settle(task, false, error),
+  void Promise.all([output?.finish(returned, value), transfers?.finish(returned), costs?.flush()]).then(
+    ([outputError, fileError]) => {
+      const error = outputError ?? fileError;
+      return error === undefined ? settle(task, returned, value) : settle(task, false, error);
+    },
   );
 }
 

@@ -61,7 +61,7 @@ export class FollowUps {
       encodeTaskSpec(w, spec);
       w.end(at);
       if (this.count === countMax || w.pos > mebibytesMax[this.owner] << 20) {
-        const problem = `a ${this.owner} can enqueue at most ${countMax} tasks of ${mebibytesMax[this.owner]} MiB in total; use a client for more`;
+        const problem = `a ${this.owner} can enqueue at most ${countMax} tasks of ${mebibytesMax[this.owner]} MiB in total; for more, use task.step.map, or enqueueAll of a client`;
         throw new PenstockError('RESOURCE_EXHAUSTED', problem, { limit: 'followUps' });
       }
     } catch (error) {

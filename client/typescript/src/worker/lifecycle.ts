@@ -4,6 +4,7 @@ import { hostname } from 'node:os';
 import { MessageChannel, Worker as Thread } from 'node:worker_threads';
 import { Client } from '../client';
 import { PenstockError } from '../errors';
+import { fileMethods } from '../files/calls';
 import { outputServiceEmit, throttleServiceReportCost } from '../gen/messages';
 import { sessionCode } from '../gen/session_code';
 import { OutputSender } from '../output/sender';
@@ -93,6 +94,7 @@ export class Lifecycle {
         emit: (batch) => output.send(batch),
         reportCost: (request) => connection().call(throttleServiceReportCost, request, this.ended.signal),
       },
+      files: (method, request, signal) => connection().call(fileMethods[method], request, signal),
       enqueueMiddleware: settings.enqueueMiddleware,
       logger,
       claims,

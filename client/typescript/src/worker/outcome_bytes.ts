@@ -1,4 +1,5 @@
 // What became of a task, as the broker is told.
+import { isPermanentFileError } from '../files/permanent';
 import { encodeTaskOutcome, type TaskOutcomeFailedInit } from '../gen/messages';
 import { encodeValue } from '../payload';
 import { toDelay } from '../span';
@@ -76,7 +77,7 @@ function writeResult(w: Writer, task: TaskContext, value: unknown, { codecs, lim
         const size = typeof bytes === 'string' ? Buffer.byteLength(bytes) : bytes.length;
         if (size > limits.result) {
           throw new RejectError(
-            `the result has ${size} bytes, but the broker accepts at most ${limits.result}; store it elsewhere and return a reference`,
+            `the result has ${size} bytes, but the broker accepts at most ${limits.result}; store large data as a file with task.attach`,
           );
         }
       }
@@ -141,7 +142,8 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
     const retryAfter = decision.delay === undefined || decision.delay === null ? undefined : toDelay(decision.delay);
     return writeFailed(w, task, thrown, { retryAfter, cool: decision.cool }, limits);
   } else {
-    return writeFailed(w, task, thrown, { reject: decision !== undefined || exceedsFollowUpLimit(thrown) }, limits);
+    const reject = decision !== undefined || exceedsFollowUpLimit(thrown) || isPermanentFileError(thrown);
+    return writeFailed(w, task, thrown, { reject }, limits);
   }
   return { kind: outcomeOther };
 }

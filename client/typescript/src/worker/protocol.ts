@@ -1,6 +1,7 @@
 // What the main thread and the thread that talks to the broker tell each other.
 import type { EnqueueMiddleware } from '../enqueue_middleware';
 import type { ErrorCode } from '../errors';
+import type { FileCalls } from '../files/calls';
 import type { HelloInit, OutputBatchResult, ReportCostRequestInit } from '../gen/messages';
 import type { OutputBatch } from '../output/sender';
 import type { Bounds } from '../rpc/pause';
@@ -176,6 +177,7 @@ export interface ContextLinks {
   enqueueMiddleware?: readonly EnqueueMiddleware[] | undefined;
   logger?: Logger;
   reports: ReportLinks;
+  files: FileCalls;
   /** Absent in tests without a broker. */
   steps?: StepLinks;
   /** No further body of a step may start. */

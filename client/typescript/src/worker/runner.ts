@@ -1,5 +1,6 @@
 // Runs handlers on the main thread: takes tasks that the session's thread has got, and tells it what became of them.
 import type { EnqueueMiddleware } from '../enqueue_middleware';
+import type { FileCalls } from '../files/calls';
 import { decodeDeadTask, decodeDelivery, type Delivery } from '../gen/messages';
 import type { Codecs } from '../payload';
 import type { SandboxPool } from '../sandbox/pool';
@@ -62,6 +63,7 @@ export interface RunnerOptions {
   codecs: Codecs | undefined;
   steps: StepLinks;
   reports: ReportLinks;
+  files: FileCalls;
   enqueueMiddleware: readonly EnqueueMiddleware[] | undefined;
   logger: Logger;
   claims: Claims;
@@ -99,8 +101,18 @@ export class Runner {
   constructor(private readonly options: RunnerOptions) {
     this.slots = options.concurrency;
     this.callTimes = new Float64Array(options.claims.size);
-    const { post: tell, codecs, steps, reports, enqueueMiddleware, logger } = options;
-    this.links = { tell, limits: defaultLimits, codecs, steps, reports, enqueueMiddleware, logger, draining: false };
+    const { post: tell, codecs, steps, reports, files, enqueueMiddleware, logger } = options;
+    this.links = {
+      tell,
+      limits: defaultLimits,
+      codecs,
+      steps,
+      reports,
+      files,
+      enqueueMiddleware,
+      logger,
+      draining: false,
+    };
   }
 
   get limits(): ContextLinks['limits'] {

@@ -2,6 +2,9 @@ import type { AsyncResource } from 'node:async_hooks';
 import { withNumericCost } from '../costs/check';
 import { CostReporter } from '../costs/reporter';
 import { invalidField, PenstockError, shown } from '../errors';
+import { byName, toTaskFile } from '../files/handle';
+import { RunFiles } from '../files/run_files';
+import type { FileDestination, FileSource, OpenedFile, TaskFile } from '../files/types';
 import { workflowServiceApplyStep, type Delivery, type TaskSpecInit } from '../gen/messages';
 import { brand } from '../identity';
 import { checkOptions } from '../options';
@@ -102,6 +105,11 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    * @internal
    */
   declare batchScope?: AsyncResource;
+  /**
+   * Set once the handler has opened or attached a file.
+   * @internal
+   */
+  declare transfers?: RunFiles;
 
   /** @internal */
   constructor(delivery: Delivery, index: number, links: ContextLinks, begin = performance.now()) {
@@ -139,6 +147,10 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** The payload as it came. */
   get payloadBytes(): Buffer {
     return this.#delivery.spec!.payload;
+  }
+  /** The input files by name. */
+  get files(): Readonly<Record<string, TaskFile>> {
+    return byName(this.#delivery.spec!.files.map(toTaskFile));
   }
   /** Which run this is, from 1. */
   get attempt(): number {
@@ -215,6 +227,32 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
       if (!this.#ended) this.#checkpoints?.sendWithOutput();
     }
     return this.#output.emit(value, this.#body);
+  }
+
+  /** Opens an input by name, or the `TaskFile` of an input, of a file that this task has attached, or of a child's output. */
+  open(file: string | TaskFile): Promise<OpenedFile> {
+    return this.#openTransfers().open(file);
+  }
+
+  /** Writes the file that `open` would open to a path or a stream. */
+  download(file: string | TaskFile, destination: FileDestination): Promise<TaskFile> {
+    return this.#openTransfers().download(file, destination);
+  }
+
+  /**
+   * Stores an output file, which replaces an earlier one with this name. Outputs are published when the task completes.
+   * In a durable handler, call it in `step.run`, or else each replay uploads the file again.
+   */
+  attach(name: string, source: FileSource, contentType?: string): Promise<TaskFile> {
+    const body = this.#body;
+    return this.#openTransfers().attach(
+      { name, source, contentType },
+      body?.operation!.kind === 'run' ? body : undefined,
+    );
+  }
+
+  #openTransfers(): RunFiles {
+    return (this.transfers ??= new RunFiles(this, this.#links));
   }
 
   /** Corrects throttles with the amounts that were really used, such as `{ tokens: 9500 }`. Calls in one run add up. */

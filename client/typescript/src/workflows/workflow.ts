@@ -2,6 +2,7 @@
 import { checkFanOutKey, checkFixedKey } from '../cache/policy';
 import { withNumericCost } from '../costs/check';
 import { invalidField, shown } from '../errors';
+import { refuseFiles } from '../files/inputs';
 import type { WorkflowStepInit } from '../gen/messages';
 import { brand } from '../identity';
 import { checkOptions, isRecord, type AnyShape } from '../options';
@@ -99,9 +100,16 @@ export interface GraphStepOptions<AllowFailure extends boolean = boolean> {
   allowFailure?: AllowFailure | undefined;
 }
 
+export interface StepFiles {
+  /** The step's tasks get the outputs of these steps as input files, and for `workflow.input` the workflow's inputs. */
+  filesFrom?: readonly StepRef[] | undefined;
+}
+
+type TaskStepOptions<AllowFailure extends boolean = boolean> = GraphStepOptions<AllowFailure> & StepFiles;
+
 type AddArguments<Payload, AllowFailure extends boolean> = undefined extends Payload
-  ? [payload?: StepPayload<Payload>, options?: ChildOptions<AnyCost> & GraphStepOptions<AllowFailure>]
-  : [payload: StepPayload<Payload>, options?: ChildOptions<AnyCost> & GraphStepOptions<AllowFailure>];
+  ? [payload?: StepPayload<Payload>, options?: ChildOptions<AnyCost> & TaskStepOptions<AllowFailure>]
+  : [payload: StepPayload<Payload>, options?: ChildOptions<AnyCost> & TaskStepOptions<AllowFailure>];
 
 interface ItemPayload<Item, Payload> {
   /** Builds the payload from an element. Default: the element is the payload. */
@@ -109,11 +117,11 @@ interface ItemPayload<Item, Payload> {
 }
 
 type MapArguments<Item, Payload, MaxFailures extends number, AllowFailure extends boolean> = [Item] extends [Payload]
-  ? [options?: MapOptions<MaxFailures, AnyCost> & GraphStepOptions<AllowFailure> & Partial<ItemPayload<Item, Payload>>]
-  : [options: MapOptions<MaxFailures, AnyCost> & GraphStepOptions<AllowFailure> & ItemPayload<Item, Payload>];
+  ? [options?: MapOptions<MaxFailures, AnyCost> & TaskStepOptions<AllowFailure> & Partial<ItemPayload<Item, Payload>>]
+  : [options: MapOptions<MaxFailures, AnyCost> & TaskStepOptions<AllowFailure> & ItemPayload<Item, Payload>];
 
 const stepShape: AnyShape = { dependsOn: true, when: true, allowFailure: true };
-const addShape: AnyShape = { ...shapes.childOptions, ...stepShape };
+const addShape: AnyShape = { ...shapes.childOptions, ...stepShape, filesFrom: true };
 const mapShape: AnyShape = { ...addShape, maxFailures: true, payload: true };
 
 const sources = {
@@ -143,6 +151,7 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     checkName(name, 'name');
     checkOptions(options, shapes.workflowOptions);
     checkName(options.queue, 'queue');
+    refuseFiles(options, 'belong to one run; pass them to client.enqueueWorkflow(workflow, { files })');
     this.#options = { ...withNumericCost(options) };
   }
 
@@ -162,7 +171,7 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     name: string,
     target: ChildTarget,
     payload?: unknown,
-    options: ChildOptions<AnyCost> & GraphStepOptions = {},
+    options: ChildOptions<AnyCost> & TaskStepOptions = {},
   ): StepRef {
     checkOptions(options, addShape);
     return this.#addTask({ name }, target, payload, options);
@@ -191,7 +200,7 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     name: string,
     target: ChildTarget,
     items: StepRef,
-    options: MapOptions<number, AnyCost> & GraphStepOptions & Partial<ItemPayload<unknown, unknown>> = {},
+    options: MapOptions<number, AnyCost> & TaskStepOptions & Partial<ItemPayload<unknown, unknown>> = {},
   ): StepRef {
     checkOptions(options, mapShape);
     const { maxFailures, payload = (item: StepRef) => item, ...rest } = options;
@@ -239,9 +248,12 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     step: DraftStep,
     target: ChildTarget,
     payload: unknown,
-    options: ChildOptions<AnyCost> & GraphStepOptions,
+    options: ChildOptions<AnyCost> & TaskStepOptions,
   ): StepRef {
-    const { dependsOn, when, allowFailure, ...childOptions } = options;
+    const { dependsOn, when, allowFailure, filesFrom = [], ...childOptions } = options;
+    if (!Array.isArray(filesFrom))
+      throw invalidField('filesFrom', `must be an array of steps or workflow.input, got ${shown(filesFrom)}`);
+    step.filesFrom = filesFrom.map((ref) => this.#sourceOf(ref, 'filesFrom'));
     // The broker replaces an empty queue with the workflow's.
     step.draft = childTask(target, this.#extractInputs(step, payload), childOptions, '');
     if (step.forEach !== undefined) checkFanOutKey(step.draft.cache);

@@ -2,6 +2,7 @@
 import {
   Client,
   defineTask,
+  PartialEnqueueError,
   PenstockError,
   Raw,
   type EnqueuedTask,
@@ -9,6 +10,7 @@ import {
   type Task,
   type TaskOptions,
 } from '../../src/index';
+import { filesOf, readAll } from './files';
 import { errorToKit, fromKit, tlsOption, tokenOption, toKit, type Json } from './json';
 import { buildWorkflow } from './workflows';
 
@@ -25,6 +27,7 @@ export function kitTask(task: Task): unknown {
 /** A task as this library takes it. */
 export function newTask(task: Request): { queue: string; type: string; payload: unknown } & TaskOptions {
   const { queue, type, payload, json, contentType, signal, ...options } = fromKit(task) as Request;
+  if (options.files !== undefined) options.files = filesOf(options.files);
   if (signal !== undefined) options.withSignal = { name: signal.name, value: signal.json };
   const bytes = payload === undefined ? undefined : new Raw(payload, contentType ?? '');
   return { queue, type, payload: json ?? bytes, ...options };
@@ -37,21 +40,41 @@ function enqueued({ id, duplicate, replaced, cache }: EnqueuedTask): Json {
 
 function taskOrGraph(task: Request): ReturnType<typeof newTask> {
   if (!task.workflow) return newTask(task);
-  const { flow, input, output } = buildWorkflow(fromKit(task) as Request);
-  return flow.define({ output }).with(input);
+  const { flow, input, output, files } = buildWorkflow(fromKit(task) as Request);
+  return flow.define({ output }).with(input, { files });
+}
+
+/** The library returns a decoded value, whose type shows the content type. */
+function encoded(value: unknown): { result?: Buffer; resultContentType?: string } {
+  if (value === undefined || Buffer.isBuffer(value)) return { result: value };
+  if (typeof value === 'string') return { result: Buffer.from(value), resultContentType: 'text/plain' };
+  return { result: Buffer.from(JSON.stringify(value)), resultContentType: 'application/json' };
+}
+
+/** The kit has one code for a dead and a cancelled task. */
+function resultError(error: unknown): unknown {
+  const ended = error instanceof PenstockError && /^task [\w-]+ (is dead|was cancelled)/.test(error.message);
+  return ended ? new PenstockError('FAILED_PRECONDITION', error.message) : error;
+}
+
+async function enqueueAll(client: Client, { tasks, count, task }: Request): Promise<Json> {
+  function* lazily(): Iterable<ReturnType<typeof newTask>> {
+    for (let i = 0; i < (count ?? tasks.length); i++) yield taskOrGraph(task ?? tasks[i]);
+  }
+  try {
+    return { task_ids: (await client.enqueueAll(lazily())).map(({ id }) => id) };
+  } catch (error) {
+    if (!(error instanceof PartialEnqueueError)) throw error;
+    return { task_ids: error.stored.map(({ id }) => id), error: errorToKit(error) };
+  }
 }
 
 async function fetchResult(client: Client, task: Request, timeout: number | undefined): Promise<unknown> {
   try {
-    // The library returns a decoded value, whose type shows the content type.
     const { value, ...origin } = await client.fetch(taskOrGraph(task), { timeout });
-    if (value === undefined || Buffer.isBuffer(value)) return toKit({ ...origin, result: value });
-    if (typeof value === 'string')
-      return toKit({ ...origin, result: Buffer.from(value), resultContentType: 'text/plain' });
-    return toKit({ ...origin, result: Buffer.from(JSON.stringify(value)), resultContentType: 'application/json' });
+    return toKit({ ...origin, ...encoded(value) });
   } catch (error) {
-    if (!(error instanceof PenstockError) || !/^task \w+ (is dead|was cancelled)/.test(error.message)) throw error;
-    throw new PenstockError('FAILED_PRECONDITION', error.message);
+    throw resultError(error);
   }
 }
 
@@ -114,14 +137,24 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
       return {};
     case 'enqueue': {
       if (r.task.workflow) {
-        const { flow, input, output } = buildWorkflow(r.task);
-        return enqueued(await client.enqueueWorkflow(flow, { input, output, ...options }));
+        const { flow, input, output, files } = buildWorkflow(r.task);
+        return enqueued(await client.enqueueWorkflow(flow, { input, output, files, ...options }));
       }
       const { queue, type, payload, ...rest } = newTask(request.task);
       return enqueued(await client.enqueue(queue, type, payload, { ...rest, ...options }));
     }
     case 'enqueue_many':
       return (await client.enqueueMany(request.tasks.map(newTask), options)).map(enqueued);
+    case 'enqueue_all':
+      return enqueueAll(client, request);
+    case 'wait_all':
+      return (await client.waitAll(r.taskIds.map(String), options)).map((each) =>
+        each.status === 'fulfilled' ? toKit(encoded(each.value)) : { error: errorToKit(resultError(each.reason)) },
+      );
+    case 'download':
+      return readAll(await client.openFile(id, r.name, { input: r.input }));
+    case 'file_link':
+      return toKit(await client.fileLink(id, r.name));
     case 'fetch':
       return fetchResult(client, request.task, r.timeout);
     case 'cache.invalidate': {
@@ -279,8 +312,8 @@ async function adminRequest(client: Client, r: Request): Promise<unknown> {
 function scheduled(schedule: Request): Request {
   if (schedule.task === undefined) return schedule;
   if (schedule.task.workflow) {
-    const { flow, input, output } = buildWorkflow(schedule.task);
-    return { ...schedule, task: flow.define({ output }).with(input) };
+    const { flow, input, output, files } = buildWorkflow(schedule.task);
+    return { ...schedule, task: flow.define({ output }).with(input, { files }) };
   }
   const { payload, json, contentType, ...task } = schedule.task;
   return { ...schedule, task: { ...task, payload: json ?? (payload && new Raw(payload, contentType ?? '')) } };

@@ -11,9 +11,11 @@ import {
   Worker,
   type Codec,
   type TaskContext,
+  type TaskFile,
 } from '../../src/index';
 import { Reader, Writer } from '../../src/wire';
 import { newTask } from './client_requests';
+import { readAll, sourceOf } from './files';
 import { errorToKit, fromKit, tlsOption, tokenOption, toKit, type Json } from './json';
 import { runSteps } from './workflows';
 
@@ -22,6 +24,7 @@ type Request = any;
 
 interface Run {
   task: TaskContext;
+  attached: Map<string, TaskFile>;
   /** Ends the handler with a result, or an error that it throws. */
   end: (result: unknown, error?: Error) => void;
 }
@@ -47,6 +50,7 @@ function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unkno
   const ended = new Promise((resolve, reject) => {
     runs.set(number, {
       task,
+      attached: new Map(),
       end: (result, error) => {
         runs.delete(number);
         if (error === undefined) resolve(result);
@@ -60,7 +64,8 @@ function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unkno
   });
   const { id, attempt, maxAttempts, fencingToken, checkpoint, timeLeft } = task;
   const { queue, type, payloadBytes, contentType, headers, tags, key, group, parent } = task;
-  const spec = { queue, type, payload: payloadBytes, contentType, headers, tags, key, group, parent };
+  const files = Object.values(task.files);
+  const spec = { queue, type, payload: payloadBytes, contentType, headers, tags, key, group, parent, files };
   const tenant = task.run(() => tenants.getStore());
   const run = { run: number, taskId: id, attempt, maxAttempts, fencingToken, spec, checkpoint, timeLeft, tenant };
   return { run: toKit(run) as Json, ended };
@@ -139,13 +144,13 @@ function followUp(task: TaskContext, given: Request): void {
   task.enqueue(queue, type, payload, options);
 }
 
-function end({ task, end: finish }: Run, request: Request, send: Send): Json {
+function end({ task, attached, end: finish }: Run, request: Request, send: Send): Json {
   const r = fromKit(request) as Request;
   const message: string = r.error?.message ?? 'the kit says so';
   switch (r.outcome) {
     case 'done':
       for (const each of request.enqueue ?? []) followUp(task, each);
-      finish(r.json ?? (r.result && new Raw(r.result, r.contentType ?? '')));
+      finish(attached.get(r.returnsFile) ?? r.json ?? (r.result && new Raw(r.result, r.contentType ?? '')));
       return {};
     case 'steps':
       finish(runSteps(task, request.steps, (event, step) => send({ event, step, run: r.run, task_id: task.id })));
@@ -189,6 +194,12 @@ export async function workerRequest(request: Request, send: Send): Promise<unkno
   if (run === undefined) return {};
   const { task } = run;
   const r = fromKit(request) as Request;
+  if (request.do === 'read_file') return readAll(await task.open(r.name));
+  if (request.do === 'attach') {
+    const file = await task.attach(r.source.name, sourceOf(r.source));
+    run.attached.set(file.name, file);
+    return file;
+  }
   if (request.do === 'progress') task.progress(r.percent, r.text);
   else if (request.do === 'log') task.log(r.text);
   else if (request.do === 'checkpoint') task.saveCheckpoint(r.checkpoint);

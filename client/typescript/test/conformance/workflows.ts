@@ -1,6 +1,7 @@
 // Runs the kit's scripts of durable steps, and builds its graphs.
 import { setTimeout } from 'node:timers/promises';
 import { ChildFailed, RetryError, StepInterrupted, Workflow, type StepRef, type TaskContext } from '../../src/index';
+import { filesOf, sourceOf, type StepValues } from './files';
 import { fromKit } from './json';
 
 type Request = any;
@@ -8,11 +9,16 @@ type Emit = (event: string, step: string) => void;
 
 const millis = (seconds: number | undefined): number | undefined => seconds && seconds * 1000;
 
+const stepValues = new WeakMap<TaskContext, StepValues>();
+
 export async function runSteps(task: TaskContext, script: Request[], emit: Emit): Promise<unknown[]> {
   const values: unknown[] = [];
+  if (!stepValues.has(task)) stepValues.set(task, new Map());
   for (const each of script) {
     try {
-      values.push((await runStep(task, each, emit)) ?? null);
+      const value = await runStep(task, each, emit);
+      stepValues.get(task)!.set(each.run ?? each.call, value);
+      values.push(value ?? null);
     } catch (error) {
       if (each.catch === 'all') values.push('caught');
       else if (each.catch === 'child_failed' && error instanceof ChildFailed) values.push(error.message);
@@ -37,6 +43,7 @@ async function runStep(task: TaskContext, r: Request, emit: Emit): Promise<unkno
   }
   if ('run' in r) return runBody(task, r, emit);
   const { type, json, ...options } = fromKit(r.task) as Request;
+  options.files = filesOf(options.files, stepValues.get(task));
   if ('call' in r) return step.call(r.call, type as string, json, options);
   const values: unknown[] = [];
   const results = step.map(r.map, type as string, itemsOf(r), { ...options, maxFailures: r.max_failures });
@@ -50,9 +57,10 @@ function runBody(task: TaskContext, r: Request, emit: Emit): Promise<unknown> {
   const body = async (): Promise<unknown> => {
     for (const value of r.emits ?? []) await task.emit(value);
     if (r.costs) task.reportCost(r.costs);
+    const attached = r.attach && (await task.attach(r.attach.name, sourceOf(fromKit(r.attach), stepValues.get(task))));
     emit('step', r.run);
     if (r.seconds) await setTimeout(millis(r.seconds));
-    if (!r.error || failures-- <= 0) return r.json;
+    if (!r.error || failures-- <= 0) return attached ?? r.json;
     if (r.retry_after === undefined && r.cool === undefined) throw new Error(r.error);
     throw new RetryError(r.error, { delay: millis(r.retry_after), cool: r.cool });
   };
@@ -71,8 +79,13 @@ function* itemsOf(r: Request): Iterable<unknown> {
 }
 
 /** `task` has been through `fromKit`, which leaves its graph as it is. */
-export function buildWorkflow(task: Request): { flow: Workflow; input: Request; output: StepRef | undefined } {
-  const { workflow, json, ...options } = task;
+export function buildWorkflow(task: Request): {
+  flow: Workflow;
+  input: Request;
+  output: StepRef | undefined;
+  files: Request;
+} {
+  const { workflow, json, files, ...options } = task;
   const flow = new Workflow(workflow.name, { ...options, failFast: workflow.fail_fast });
   const refs: Record<string, StepRef<any>> = { $input: flow.input, $error: flow.error };
   for (const [source] of JSON.stringify(workflow.steps).matchAll(/\$input(\.\w+)+/g)) {
@@ -80,7 +93,7 @@ export function buildWorkflow(task: Request): { flow: Workflow; input: Request; 
     refs[source] = path.reduce((ref, name) => ref.field(name), flow.input);
   }
   for (const step of workflow.steps) refs[step.name] = addStep(flow, step, refs, task.queue);
-  return { flow, input: json, output: refs[workflow.output] };
+  return { flow, input: json, output: refs[workflow.output], files: filesOf(files) };
 }
 
 function addStep(flow: Workflow, r: Request, refs: Record<string, StepRef<any>>, queue: string): StepRef {
@@ -89,6 +102,8 @@ function addStep(flow: Workflow, r: Request, refs: Record<string, StepRef<any>>,
   const policy = { ...order, allowFailure: r.allow_failure };
   if ('signal' in r) return flow.waitForSignal(r.name, { ...policy, signalName: r.signal, timeout: millis(r.timeout) });
   const { type, workflow, json, ...options } = fromKit(r.task) as Request;
+  options.files = filesOf(options.files);
+  options.filesFrom = r.files_from?.map((name: string) => refs[name]);
   const nested = workflow && buildWorkflow({ workflow, queue });
   const target = nested ? nested.flow.define({ output: nested.output }) : type;
   const payload = (item?: StepRef): Request => {

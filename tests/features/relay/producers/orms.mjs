@@ -48,6 +48,9 @@ const binary = { queue: 'q', type: 't', payload: Uint8Array.from({ length: 256 }
 const table = `${postgres ? 'public' : 'shop'}.penstock_outbox`;
 await transaction((tx) => client.enqueueIn(tx, binary, { table }));
 
+const bulk = Array.from({ length: 259 }, (_, payload) => ({ queue: 'bulk', type: 't', payload }));
+assert.equal((await transaction((tx) => client.enqueueAllIn(tx, bulk))).length, bulk.length);
+
 const task = sendReceipt.with({ order: 0 });
 const outside = orm === 'typeorm' ? [db, db.manager, db.getRepository('orders'), db.createQueryRunner()] : [db];
 for (const tx of outside) await assert.rejects(client.enqueueIn(tx, task), /outside your transaction/);

@@ -1,0 +1,171 @@
+// The broker's rules for files, in memory, for TestQueue and fakeTask.
+import { createHash, randomUUID } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { types } from 'node:util';
+import { invalidField, PenstockError, shown } from '../errors';
+import type { FileCalls, FileMethod, FileRequest, FileResponse } from '../files/calls';
+import { byName, checkFileName, toTaskFile } from '../files/handle';
+import { filesMax } from '../files/inputs';
+import { asPath, unwrap } from '../files/source';
+import type * as api from '../gen/messages';
+import type { Wide } from '../wire';
+import { contentTypeOf } from './content_types';
+import type { RecordedFile } from './recorded';
+
+const fileBytesMax = 256 << 20;
+const partSize = 1 << 20;
+
+interface Content {
+  /** In order, because one upload's requests arrive in order. */
+  parts: Buffer[];
+  size: number;
+  belongsToTask: boolean;
+}
+
+interface FilesOfTask {
+  inputs: readonly api.TaskFile[];
+  /** They are outputs once the task is completed. */
+  attached: Map<string, api.TaskFile>;
+  /** Those that a checkpoint keeps for the next attempt. */
+  kept: Map<string, api.TaskFile>;
+  /** Of the running attempt. */
+  token: Wide | undefined;
+  finished: boolean;
+}
+
+export class FileStore {
+  private readonly contents = new Map<string, Content>();
+  private readonly tasks = new Map<string, FilesOfTask>();
+  private readonly methods: { [Name in FileMethod]: (request: FileRequest<Name>) => FileResponse<Name> } = {
+    upload: (request) => this.upload(request),
+    abort: (request) => this.abort(request),
+    attach: (request) => this.attach(request),
+    read: (request) => this.read(request),
+  };
+
+  readonly calls: FileCalls = (method, request, signal) =>
+    new Promise((resolve) => {
+      signal.throwIfAborted();
+      resolve(this.methods[method](request));
+    });
+
+  /** Stores a source that can be read synchronously. */
+  add(name: string, given: unknown): api.TaskFile {
+    const field = `files.${name}`;
+    const { source, contentType } = unwrap(given, field);
+    const path = asPath(source, field);
+    const data = path === undefined ? source : readFileSync(path);
+    if (!types.isUint8Array(data)) throw invalidField(field, `must be a path or a Uint8Array, got ${shown(source)}`);
+    return this.upload({ name, contentType, data, sha256: createHash('sha256').update(data).digest('hex') }).file!;
+  }
+
+  checkExist(files: readonly api.TaskFileInit[], field: string): void {
+    const missing = files.find(({ fileId }) => !this.contents.has(fileId!));
+    if (missing !== undefined) throw invalidField(field, `the file '${missing.name}' does not exist`);
+    if (new Set(files.map(({ name }) => name)).size < files.length)
+      throw invalidField(field, 'must have distinct names');
+  }
+
+  addTask(id: string, inputs: readonly api.TaskFile[]): void {
+    for (const { fileId } of inputs) this.contents.get(fileId)!.belongsToTask = true;
+    this.tasks.set(id, { inputs, attached: new Map(), kept: new Map(), token: undefined, finished: false });
+  }
+
+  addAlias(uid: string, id: string): void {
+    this.tasks.set(uid, this.tasks.get(id)!);
+  }
+
+  onStart(id: string, token: Wide): void {
+    this.tasks.get(id)!.token = token;
+  }
+
+  onCheckpoint(id: string): void {
+    const task = this.tasks.get(id)!;
+    task.kept = new Map(task.attached);
+  }
+
+  /** An attempt has ended, and left the task in `state`. Returns the task's outputs. */
+  onEnd({ taskId, state, spec }: api.Task): api.TaskFile[] {
+    const task = this.tasks.get(taskId)!;
+    task.token = undefined;
+    task.finished = state === 'completed' || state === 'dead';
+    if (state !== 'completed') {
+      task.attached = new Map(task.finished ? [] : task.kept);
+      return [];
+    }
+    if (!spec!.keepInput) task.inputs = [];
+    return this.attachedTo(taskId);
+  }
+
+  attachedTo(id: string): api.TaskFile[] {
+    return [...this.tasks.get(id)!.attached.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  toRecorded(files: readonly api.TaskFile[]): Readonly<Record<string, RecordedFile>> {
+    this.checkExist(files, 'files');
+    return byName(files.map((file) => ({ ...toTaskFile(file), data: this.dataOf(file) })));
+  }
+
+  private upload(request: api.UploadFileRequestInit): api.UploadFileResponse {
+    const { name, fileId = randomUUID(), sha256 = '', sizeHint = 0, data = '' } = request;
+    checkFileName(name, 'name');
+    if (request.taskId !== undefined) this.running(request);
+    const content = this.contents.get(fileId) ?? { parts: [], size: 0, belongsToTask: false };
+    if (Math.max(sizeHint, content.size + data.length) > fileBytesMax) {
+      this.contents.delete(fileId);
+      const problem = `the file '${name}' exceeds the limit of ${fileBytesMax} bytes (limits.file)`;
+      throw new PenstockError('INVALID_ARGUMENT', problem, { limit: 'limits.file' });
+    }
+    content.parts.push(Buffer.from(data));
+    content.size += data.length;
+    this.contents.set(fileId, content);
+    const contentType = request.contentType || contentTypeOf(name);
+    return { file: { name, contentType, size: content.size, sha256, fileId }, partSize };
+  }
+
+  private abort({ fileId = '' }: api.AbortUploadRequestInit): api.AbortUploadResponse {
+    if (!this.contents.get(fileId)?.belongsToTask) this.contents.delete(fileId);
+    return {};
+  }
+
+  private attach(request: api.AttachFileRequestInit): api.AttachFileResponse {
+    const { attached } = this.running(request);
+    const file = request.file as api.TaskFile;
+    this.checkExist([file], 'file');
+    if (attached.size === filesMax && !attached.has(file.name))
+      throw invalidField('file', `a task can have at most ${filesMax} output files`);
+    this.contents.get(file.fileId)!.belongsToTask = true;
+    attached.set(file.name, file);
+    return {};
+  }
+
+  private read(request: api.ReadFileRequestInit): api.ReadFileResponse {
+    const { taskId = '', name, fileId, offset = 0, length = partSize } = request;
+    const isHandler = request.fencingToken !== undefined;
+    const task = isHandler ? this.running(request) : this.tasks.get(taskId);
+    if (task === undefined) throw new PenstockError('NOT_FOUND', `task ${taskId} not found`);
+    const hasOutputs = isHandler || (task.finished && !request.input);
+    const files = [...(hasOutputs ? task.attached.values() : []), ...task.inputs];
+    const file = files.find((each) => (fileId === undefined ? each.name === name : each.fileId === fileId));
+    if (file !== undefined) return { file, data: Buffer.from(this.dataOf(file).subarray(offset, offset + length)) };
+    const names = files.map((each) => `'${each.name}'`).join(', ') || 'none';
+    const problem = `has no file '${name ?? fileId}'; its files: ${names}`;
+    if (hasOutputs || request.input) throw new PenstockError('NOT_FOUND', `task ${taskId} ${problem}`);
+    throw new PenstockError('FAILED_PRECONDITION', `task ${taskId} is not finished, and ${problem}`);
+  }
+
+  private running({
+    taskId = '',
+    fencingToken,
+  }: Pick<api.AttachFileRequestInit, 'taskId' | 'fencingToken'>): FilesOfTask {
+    const task = this.tasks.get(taskId);
+    if (task !== undefined && task.token === fencingToken) return task;
+    throw new PenstockError('ABORTED', `the attempt of task ${taskId} has ended`);
+  }
+
+  private dataOf({ fileId }: api.TaskFile): Buffer {
+    const content = this.contents.get(fileId)!;
+    if (content.parts.length > 1) content.parts = [Buffer.concat(content.parts)];
+    return content.parts[0]!;
+  }
+}
