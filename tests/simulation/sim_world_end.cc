@@ -246,7 +246,7 @@ void SimWorld::ExpectNothingLeft() {
   // A start writes a checkpoint and clears away what only a replay needed.
   StopBroker();
   run(30 * kSecond);
-  for (Family family : {Family::kBlocks, Family::kTasks, Family::kHistory, Family::kIndex}) {
+  for (Family family : {Family::kBlocks, Family::kTasks, Family::kHistory, Family::kIndex, Family::kFiles}) {
     std::string left;
     (void)broker_.store().Scan(family, "", "", [&](std::string_view key, std::string_view) {
       for (unsigned char c : key) left += fmt::format("{:02x}", c);

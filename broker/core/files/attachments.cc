@@ -39,10 +39,11 @@ absl::Status Attachments::Attach(Lease* lease, const v1::TaskFile& file, const s
   references_.Put(task, kPendingKind, suffix, reference);
   lifecycle_.NoteFiles(lease, state);
 
-  // The versions of other steps stay, because results may name them. So does the one that the checkpoint relies on.
+  // The versions of other and completed steps stay, because results may name them. So does the one that the checkpoint
+  // relies on.
   bool kept_for_checkpoint = false;
   for (auto version = versions.rbegin(); version != versions.rend(); ++version) {
-    if (version->record.step() != step) continue;
+    if (version->record.step() != step || version->record.step_id() != 0) continue;
     if (!kept_for_checkpoint && version->record.number() <= state.checkpoint_number()) {
       kept_for_checkpoint = true;
     } else {

@@ -68,7 +68,7 @@ void Catalog::Save(std::string_view id, const FileRecord* before, const FileReco
     context_.commit.Delete(Family::kIndex, context_.keys.FileExpiry(earlier, id));
   }
   if (earlier != after.expire_time() && after.expire_time() != 0) {
-    context_.commit.Put(Family::kIndex, context_.keys.FileExpiry(after.expire_time(), id), "");
+    context_.PutBody(Family::kIndex, context_.keys.FileExpiry(after.expire_time(), id), "");
     first_expiry_ = std::min<Time>(first_expiry_, after.expire_time());
   }
   context_.Put(Family::kIndex, context_.keys.File(id), after);

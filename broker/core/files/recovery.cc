@@ -177,7 +177,7 @@ absl::Status FileRepair::CopyFile(const std::string& id, FileRecord file) {
   file.set_chunks(file.lost() ? 0 : chunks);
   if (file.lost() && file.references() == 0) return absl::OkStatus();
   new_.Put(Family::kIndex, new_.keys.File(id), file);
-  if (file.references() == 0) new_.commit.Put(Family::kIndex, new_.keys.FileExpiry(file.expire_time(), id), "");
+  if (file.references() == 0) new_.PutBody(Family::kIndex, new_.keys.FileExpiry(file.expire_time(), id), "");
   new_.state.AddStoredBytes(QueueId(file.queue_id()), StoredBytesOf(file));
   if (file.lost()) return absl::OkStatus();
   return copier_.Each(Family::kFiles, begin, end, [&](std::string_view key, std::string_view value) {

@@ -13,6 +13,9 @@ KINDS = [
     "error",
     "log",
     "output",
+    "input-file",
+    "output-file",
+    "file-name",
     "checkpoint",
     "step",
     "signal",
@@ -85,8 +88,13 @@ class CompactionCase(TaskCase):
             else:
                 run.suspend("call")
 
-        self.start(customer_task("cached", queue), cache={"key": MARKER["cache"], "ttl": "86400s"})
-        self.take("cached", queue).complete(MARKER["result"])
+        upload = {"queue": queue, "name": MARKER["file-name"], "sha256": "0" * 64}
+        files = [self.call("UploadFile", **upload, data=encode(MARKER[f"{kind}put-file"])) for kind in ("in", "out")]
+        cache = {"key": MARKER["cache"], "ttl": "86400s"}
+        self.start(customer_task("cached", queue), cache=cache, files=[files[0]["file"]])
+        run = self.take("cached", queue)
+        run.call("AttachFile", file=files[1]["file"])
+        run.complete(MARKER["result"])
         self.call("CancelTask", taskId=self.start(customer_task("cancelled", queue)))
         return survivors
 

@@ -29,6 +29,7 @@ HOOKS = {
     "throttles and breakers": r"context_\.settle|RefundAttempt",
     "unique keys": r"(?:Release|Drop|Move|Pass|Retake)UniqueKey\w*",
     "output streams": r"streams_->\w+",
+    "files": r"files_->(?:attachments\(\)\.\w+|Ended|Deleted|ReplaceInputs)",
     "parked tasks": r"Unpark",
     "FIFO keys": r"ReleaseKey|MoveHold|context_\.state\.(?:Put|Remove)Hold",
 }

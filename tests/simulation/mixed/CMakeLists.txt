@@ -7,7 +7,7 @@ penstock_test(mixed_simulation_test TIMEOUT 900
           key_index_test.cc key_scope_test.cc superseded_test.cc blocked_keys_test.cc
           erasure_test.cc
           named_costs_test.cc rate_window_test.cc
-          output.cc output_test.cc
+          files.cc output.cc output_test.cc
           send_budget_test.cc
           dead_hooks_test.cc timeouts_test.cc
           UNIT deploy_hooks_test.cc signal_with_start_test.cc

@@ -38,6 +38,10 @@ struct Ledger {
     std::map<std::string, std::string> steps;  // the only item that each step may have
   };
   std::map<TaskId, Output> outputs;  // as the completing run would have emitted it alone
+  // Names of files, which are unique to a run.
+  std::set<std::string> attached_files;
+  std::set<std::string> checkpointed_files;              // a later checkpoint was sent
+  std::map<TaskId, std::set<std::string>> output_files;  // that the completing run counts on
 
   std::set<TaskId> removed;     // a deletion or a move was sent
   std::set<TaskId> restarted;   // a retry from an earlier step was sent

@@ -11,6 +11,7 @@ Handler::Handler(Context& context, const Delivery& delivery, std::shared_ptr<con
     : context_(context),
       process_(std::move(process)),
       output_(context, delivery),
+      files_(context, delivery),
       result_(fmt::format("\"run {}\"", delivery.token.value())) {
   context.Expect(spec_.ParseFromString(std::string(delivery.spec)), "delivery", delivery.task, "its spec is corrupt");
   if (spec_.queue() != kEvents) context.Saw(delivery.task);
@@ -42,6 +43,7 @@ void Handler::RunPlain() {
   if (context_.Misbehaves(8)) {
     v1::TaskSpec next = DrawTask(context_.random);
     next.clear_cache();
+    *next.mutable_files() = spec_.files();
     if (spec_.has_unique_key()) {  // continue-as-new
       next.set_queue(spec_.queue());
       next.mutable_unique_key()->set_key(spec_.unique_key().key());
@@ -141,7 +143,10 @@ void Handler::Send(const std::shared_ptr<v1::ApplyStepRequest>& request,
 }
 
 void Handler::Apply(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& request) {
-  Send(request, [self = shared_from_this(), index](const Reply& reply) { self->OnStep(index, reply); });
+  const auto send = [self = shared_from_this(), index, request] {
+    self->Send(request, [self, index](const Reply& reply) { self->OnStep(index, reply); });
+  };
+  request->has_run() ? files_.Attach(spec_.queue(), request->name(), result_, send) : send();
 }
 
 void Handler::OnStep(size_t index, const Reply& reply) {
@@ -158,6 +163,7 @@ void Handler::OnStep(size_t index, const Reply& reply) {
   const bool takes_signal = step.kind() == v1::STEP_KIND_SIGNAL || step.kind() == v1::STEP_KIND_SELECT;
   if (response.has_history() && !waiting && step.sequence() == 0) return Poll(index, response);
   CheckReplay(step);
+  files_.SawStep(step);
   if (!program_[index].awaited) return RunStep(index + 1);
   if (waiting && takes_signal && response.history().signal_available() && context_.random.OneIn(2)) {
     return Poll(index, response);
@@ -250,7 +256,9 @@ void Handler::Suspend(const std::string& step) {
 }
 
 void Handler::End(OutcomeKind kind) {
-  output_.Flush(spec_.queue(), [self = shared_from_this(), kind] { self->SendOutcome(kind); });
+  output_.Flush(spec_.queue(), [this, self = shared_from_this(), kind] {
+    files_.Attach(spec_.queue(), "", result_, [self, kind] { self->SendOutcome(kind); });
+  });
 }
 
 void Handler::SendOutcome(OutcomeKind kind) {
@@ -264,10 +272,12 @@ void Handler::SendOutcome(OutcomeKind kind) {
   if (context_.Misbehaves(10)) input.log_reports.push_back({outcome_.task, outcome_.token, {{0, "line"}}});
   if (!output_.enabled() && context_.Misbehaves(10)) {
     input.progress_reports.push_back({outcome_.task, outcome_.token, 50, "", "checkpoint"});
+    files_.SendsCheckpoint(result_);
   }
   report_(std::move(input), [this, self = shared_from_this()] {
     if (outcome_.kind != OutcomeKind::kCompleted || spec_.type() == "callback") return;
     output_.Completed();
+    files_.Completed(result_);
     const bool first = context_.ledger.results.emplace(outcome_.task, result_).second;
     context_.Expect(first, "completion", outcome_.task, "two runs have completed it");
   });

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "tests/simulation/mixed/context.h"
+#include "tests/simulation/mixed/files.h"
 #include "tests/simulation/mixed/output.h"
 #include "tests/simulation/mixed/specs.h"
 
@@ -48,6 +49,7 @@ class Handler : public std::enable_shared_from_this<Handler> {
   Context& context_;
   const std::shared_ptr<const WorkerProcess> process_;
   RunOutput output_;
+  RunFiles files_;
   v1::TaskSpec spec_;
   std::vector<HandlerStep> program_;
   Report report_;

@@ -5,12 +5,15 @@
 #include <utility>
 
 #include "broker/api/tasks/convert.h"
+#include "tests/simulation/mixed/files.h"
 #include "tests/simulation/mixed/specs.h"
 
 namespace penstock::broker::mixed {
 namespace {
 
 constexpr char kSource[] = "source";
+
+bool IsMessage(const v1::TaskSpec& spec) { return spec.queue() == kInbox && spec.type() == "plain"; }
 
 void AddSignal(uint64_t value, v1::TaskSpec* spec) {
   spec->clear_unique_key();
@@ -51,14 +54,23 @@ void Producer::Enqueue(const std::shared_ptr<cursors::Cursor>& cursor) {
   v1::EnqueueRequest request;
   SimRandom choice(context_.world.config().seed * 1'000 + context_.random.Below(variety_));
   *request.mutable_task() = DrawTask(choice);
-  const bool is_message = request.task().queue() == kInbox && request.task().type() == "plain";
-  if (!is_message && !request.task().has_cache() && !request.task().has_workflow() && choice.OneIn(5)) {
+  if (!IsMessage(request.task()) && !request.task().has_cache() && !request.task().has_workflow() && choice.OneIn(5)) {
     AddSignal(context_.world.NextNumber(), request.mutable_task());
   }
+  if (request.task().has_signal() || !context_.random.OneIn(4)) return Send(request, cursor);
+  UploadRandomFile(context_, {.ticket = {}, .queue = request.task().queue()}, "input",
+                   [this, request, cursor](const std::optional<v1::TaskFile>& file) {
+                     v1::EnqueueRequest with_file = request;
+                     if (file) *with_file.mutable_task()->add_files() = *file;
+                     Send(with_file, cursor);
+                   });
+}
+
+void Producer::Send(const v1::EnqueueRequest& request, const std::shared_ptr<cursors::Cursor>& cursor) {
   EnqueueCommand command = ToCommand(request, ApiLimits(), context_.world.clock().truth()).value().command;
   command.cursor = cursor;
   // As the SQS endpoint sends a message.
-  if (is_message) {
+  if (IsMessage(request.task())) {
     command.tasks[0].life_timeout = kMinute;
     command.tasks[0].follows_retention = true;
   }

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_TESTS_SIMULATION_MIXED_PRODUCER_H_
 #define PENSTOCK_TESTS_SIMULATION_MIXED_PRODUCER_H_
 
+#include "penstock/v1/task_service.pb.h"
 #include "tests/simulation/mixed/context.h"
 
 namespace penstock::broker::mixed {
@@ -15,6 +16,7 @@ class Producer {
 
  private:
   void Enqueue(const std::shared_ptr<cursors::Cursor>& cursor);
+  void Send(const v1::EnqueueRequest& request, const std::shared_ptr<cursors::Cursor>& cursor);
   void ReadSource();
 
   Context& context_;

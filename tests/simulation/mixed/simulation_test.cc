@@ -82,6 +82,7 @@ class MixedSimulationTest : public ::testing::Test {
     required.insert(required.end(), {"step interrupted", "step waits for its cost", "workflow stopped"});
     required.insert(required.end(), {"step started once", "pinned task delivered", "workflow moved"});
     required.insert(required.end(), {"task delivered to a retiring worker", "releases checked after a rebuild"});
+    required.insert(required.end(), {"input file stored", "file passed to a child", "file published"});
     for (const std::string& event : required) EXPECT_GT(counts[event], 0u) << "never happened: " << event;
   }
 };
@@ -109,6 +110,7 @@ TEST_F(MixedSimulationTest, InCluster) {
   std::vector<std::string> required = {"repairs", "lost disks", "rebuilds"};
   for (const cluster_sim::RecordKind& kind : cluster_sim::kRecordKinds) {
     if (kind.name == "output garbage") continue;  // lasts for one commit here, and only a recovery reads it
+    if (kind.name == "file garbage" || kind.name == "file chunk") continue;  // the same; only the API reads chunks
     if (kind.writer == cluster_sim::Writer::kMixed) required.push_back(fmt::format("failed reads: {}", kind.name));
   }
   RunSeeds(RunInCluster, 50, required);

@@ -83,6 +83,7 @@ v1::TaskSpec DrawChild(SimRandom& random, int levels) {
       default:
         *step.mutable_task() = DrawChild(random, levels - 1);
     }
+    if (step.has_task()) step.add_files_from(step.depends_on().empty() ? "$input" : step.depends_on(0));
   }
   ClearKey(spec.key(), &workflow);
   return spec;

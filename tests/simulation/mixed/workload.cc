@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "fmt/format.h"
+#include "tests/simulation/mixed/files.h"
 #include "tests/simulation/mixed/invariants.h"
 #include "tests/simulation/mixed/release_checks.h"
 #include "tests/simulation/mixed/specs.h"
@@ -130,6 +131,7 @@ void Workload::Check() {
     context_.Count(v1::DeadReason_Name(static_cast<v1::DeadReason>(task.record.dead_reason())));
   }
   CheckInvariants(context_, census_);
+  CheckFiles(context_, census_, world.broker().store());
   CheckReleases(context_, census_, world.broker().store());
   if (UsesReleases(world.config().seed) && context_.Misbehaves(15)) CheckReleasesAfterRebuild(context_);
 }
