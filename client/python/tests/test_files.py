@@ -19,7 +19,7 @@ import pytest
 import penstock
 from penstock import Client, Context, File, NewTask, Worker, default_client, errors
 from penstock.testing import TestBroker
-from worker_support import PATIENCE, stop_of, until
+from worker_support import PATIENCE, death_of, until
 
 LARGE = bytes(range(251)) * 10_000
 tasks = penstock.Handlers("files")
@@ -210,7 +210,7 @@ def test_the_children_of_a_map_share_a_file(penstock_broker: TestBroker) -> None
 
     with Worker(handlers):
         assert parent.enqueue().wait(PATIENCE) == [5, 7]
-        assert "context.attach" in stop_of(without_attach.enqueue()).message
+        assert "context.attach" in death_of(without_attach.enqueue())[1]
 
 
 def test_an_outbox_row_refers_to_an_upload_that_outlasts_the_relay(penstock_broker: TestBroker) -> None:

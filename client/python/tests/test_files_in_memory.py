@@ -15,6 +15,7 @@ import pytest
 import penstock
 from penstock import Context, File, NewTask, Upload, default_client, errors
 from penstock.testing import FakeContext, TestQueue
+from penstock.testing._files import MemoryFiles
 
 LARGE = bytes(range(251)) * 10_000
 
@@ -84,6 +85,22 @@ def test_a_file_above_the_limit_is_refused(penstock_queue: TestQueue, tmp_path: 
         file.truncate((256 << 20) + 1)
     with pytest.raises(errors.InvalidArgument, match="limits.file"):
         enqueue(a=tmp_path / "large")
+
+
+def test_the_part_that_ends_an_upload_gives_the_error(
+    penstock_queue: TestQueue, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def overtaken(files: MemoryFiles, request: Any) -> Any:
+        if request.offset > 1 << 20:
+            raise errors.InvalidArgument("too large")
+        if request.offset:
+            raise errors.NotFound("aborted")
+        return upload(files, request)
+
+    upload = MemoryFiles._upload
+    monkeypatch.setattr(MemoryFiles, "_upload", overtaken)
+    with pytest.raises(errors.InvalidArgument, match="too large"):
+        enqueue(a=LARGE)
 
 
 def test_tasks_that_cannot_upload_refuse_sources() -> None:

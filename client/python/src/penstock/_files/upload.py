@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 from collections import deque
 from collections.abc import Iterable
@@ -14,6 +15,7 @@ from penstock._files.models import File
 from penstock._files.sources import Source
 from penstock._modes.replies import Reply
 from penstock._proto import file_service_pb2 as pb
+from penstock.errors import NotFound
 
 C = TypeVar("C", bound=Channel)
 
@@ -62,6 +64,16 @@ class Uploads(Generic[C]):
                 reply.cancel()
             content.close()
 
+    async def _confirm_oldest(self, in_flight: deque[Reply]) -> None:
+        try:
+            await self.channel.receive(in_flight.popleft())
+        except NotFound:
+            # A later part may have arrived first and ended the upload. Its error has the reason.
+            while in_flight:
+                with contextlib.suppress(NotFound):
+                    await self.channel.receive(in_flight.popleft())
+            raise
+
     async def _send(self, common: pb.UploadFileRequest, content: ContentReader, in_flight: deque[Reply]) -> File:
         channel, digest, offset, part_size = self.channel, hashlib.sha256(), 0, _FIRST_PART
         while True:
@@ -72,7 +84,7 @@ class Uploads(Generic[C]):
             request.MergeFrom(common)
             offset += len(data)
             while len(in_flight) > (0 if is_last else _IN_FLIGHT - 1):
-                await channel.receive(in_flight.popleft())
+                await self._confirm_oldest(in_flight)
             if is_last:
                 request.sha256 = digest.hexdigest()
             elif not is_first:
