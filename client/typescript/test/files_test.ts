@@ -6,7 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Client, Workflow, type OutboxRow } from '../src/index';
 import { byExtension } from '../src/testing/content_types';
 import { bytesOf, patterned, temporaryDirectory, textOf } from './files_setup';
-import { broker, client, makeWorker, noBackoff, stopOf, useBroker } from './worker_setup';
+import { broker, client, makeWorker, noBackoff, useBroker } from './worker_setup';
 
 useBroker('--limits.file=4MiB');
 
@@ -63,7 +63,7 @@ test('a map gives its files to all children, and a child refuses other sources',
   worker.handle('map', async (_, task) => task.step.map('all', 'child', [1, 2], { files: task.files }));
   worker.handle('invalid', (_, task) => task.step.call('one', 'child', 1, { files })).start();
   assert.deepEqual(await (await client.enqueue(queue, 'map', 1, { files })).result(), ['input', 'input']);
-  assert.match((await stopOf(await client.enqueue(queue, 'invalid'))).message, /task\.attach/);
+  assert.match((await client.wait(await client.enqueue(queue, 'invalid'))).error!.message, /task\.attach/);
 });
 
 test('the steps of a graph get files from its input and from each other', async (t) => {
