@@ -152,7 +152,7 @@ class Permissions(HttpFileCase):
         self.assertEqual(self.fetch(path, Origin="https://other.example").status, 403)
 
     def test_a_read_only_port_rejects_uploads(self) -> None:
-        self.with_clock("--web.read-only", "true")
+        self.with_clock("--web.read-only")
         self.assertEqual(self.post(b"x").status, 403)
 
 
