@@ -94,9 +94,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   void Dispatch(ByteBuffer request) {
     if (IsProducerRight(method_.right) && IsServedHere()) {
       const absl::Status refusal = api_.context.door.MayEnqueue(request.Length(), Patience());
-      // In inspection mode, the error depends on whether the request delivers a spool.
-      const bool needs_request = absl::IsFailedPrecondition(refusal) && method_.name.ends_with(".EnqueueMany");
-      if (!refusal.ok() && !needs_request) {
+      if (!refusal.ok() && !NeedsRequest(refusal)) {
         // How the broker is, is nothing that a stranger learns.
         const absl::Status admitted = api_.gate.Admit(caller().credentials, WallNow()).status();
         if (!admitted.ok()) api_.gate.CountRefusal(caller(), method_.name, admitted);
@@ -120,6 +118,13 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   void OnDone() override { delete this; }
 
  private:
+  bool NeedsRequest(const absl::Status& refusal) const {
+    // A full disk must not prevent the deletion of an upload, whether it is aborted or refused.
+    if (method_.name.ends_with(".AbortUpload") || method_.name.ends_with(".UploadFile")) return true;
+    // In inspection mode, the error depends on whether the request delivers a spool.
+    return absl::IsFailedPrecondition(refusal) && method_.name.ends_with(".EnqueueMany");
+  }
+
   // As far as that is known without the request.
   bool IsServedHere() const {
     return api_.router == nullptr ||

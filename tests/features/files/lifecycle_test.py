@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """Files live and die with their tasks."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 from file_case import RETRY, FileCase, content, names
 from harness.broker import b64
 from harness.messages import Json, child, lease_of
@@ -151,8 +153,8 @@ class Lifecycle(FileCase):
     def test_a_task_has_at_most_1000_outputs(self) -> None:
         run = self.handler()
         file = self.attach(run, "0", b"x")
-        for number in range(1_000):
-            run.call("AttachFile", file=file | {"name": str(number)})
+        with ThreadPoolExecutor(16) as pool:
+            list(pool.map(lambda number: run.call("AttachFile", file=file | {"name": str(number)}), range(1_000)))
         self.assertIn("1000", self.refused("invalid_argument", run.call, "AttachFile", file=file | {"name": "more"}))
         self.assertEqual(len(names(self.ends(run.complete(), "completed"))), 1_000)
 
