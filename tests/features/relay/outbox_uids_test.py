@@ -73,7 +73,7 @@ class Uids(OutboxCase):
         uid = self.row(options=json.dumps({"files": [file]}))
         lost = self.row(options=json.dumps({"files": [file | {"fileId": file["fileId"][::-1]}]}))
         self.relay(self.db.source())
-        self.assertIn("files", self.rejection(lost))
+        self.assertIn("file a.txt does not exist", self.rejection(lost))
         self.take("t")
         self.assertEqual(self.call("ReadFile", taskId=uid, name="a.txt")["data"], b64("text"))
 
