@@ -46,7 +46,7 @@ TEST(YamlTest, QuotesWhatWouldNotBeText) {
             "  \"k: 1\": \"a\\nb\"\n"
             "tags:\n"
             "  - \"-x\"\n"
-            "key: \"\"\ngroup: \"\"\nworker_labels: {}\nnamed_costs: {}\n"
+            "key: \"\"\ngroup: \"\"\nworker_labels: {}\nnamed_costs: {}\nfiles: []\n"
             "priority: 3\n");
 }
 
