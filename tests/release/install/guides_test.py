@@ -23,7 +23,7 @@ BLOCK = re.compile(r"^ *```(\S*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 # Names from Abseil, the standard library, the system and CMake.
 FOREIGN_NAMES = {
     *("Aborted", "AlreadyExists", "DeadlineExceeded", "FailedPrecondition", "InvalidArgument", "NotFound"),
-    *("OutOfRange", "PermissionDenied", "Unauthenticated", "Unimplemented"),
+    *("DataLoss", "OutOfRange", "PermissionDenied", "Unauthenticated", "Unimplemented"),
     *("CMAKE_PREFIX_PATH", "PENSTOCK_RELEASE", "PENSTOCK_RETIRING", "exec", "fork", "stdexcept", "thread_local"),
 }
 
