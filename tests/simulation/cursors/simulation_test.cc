@@ -14,6 +14,7 @@
 #include "broker/api/cursors/convert.h"
 #include "broker/api/uids/uid.h"
 #include "broker/core/recovery/rebuild.h"
+#include "broker/storage/records.h"
 #include "fmt/format.h"
 #include "gtest/gtest.h"
 #include "penstock/internal/v1/uids.pb.h"
