@@ -79,10 +79,10 @@ TEST(TaskSpecTest, WhatWasAskedForComesBack) {
          keep_input: false named_costs { key: "tokens" value: 12000 })",
       &spec));
   // A new field of the API fails here until it stands above. Only delay, start_within and cache come below.
-  // `parent` is output only, `signal` is input only, and `workflow` has its own builder.
+  // `parent` is output only, `signal` is input only, `workflow` has its own builder, and `files` are uploaded.
   std::vector<const google::protobuf::FieldDescriptor*> given;
   v1::TaskSpec::GetReflection()->ListFields(spec, &given);
-  EXPECT_EQ(static_cast<int>(given.size()) + 6, v1::TaskSpec::descriptor()->field_count());
+  EXPECT_EQ(static_cast<int>(given.size()) + 7, v1::TaskSpec::descriptor()->field_count());
   v1::TaskSpec again;
   ASSERT_TRUE(FillTaskSpec(ToNewTask(spec), &again).ok());
   EXPECT_EQ(again.DebugString(), spec.DebugString());
@@ -183,7 +183,7 @@ TEST(TaskSpecTest, EveryFieldThatTheApiLetsChangeCanBeChanged) {
   for (int i = 0; i < v1::TaskSpec::descriptor()->field_count(); ++i) {
     const std::string field(v1::TaskSpec::descriptor()->field(i)->name());
     const bool fixed = field == "type" || field == "unique_key" || field == "key" || field == "workflow" ||
-                       field == "parent" || field == "cache" || field == "signal";
+                       field == "parent" || field == "cache" || field == "signal" || field == "files";
     EXPECT_EQ(named.count(field) == 0, fixed || field == "run_time") << field;
   }
 }
