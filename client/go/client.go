@@ -222,6 +222,10 @@ func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec, send transpo
 }
 
 func (c *Client) sendOnStream(ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
+	return c.sendWith(ctx, specs, enqueue.Patient)
+}
+
+func (c *Client) sendWith(ctx context.Context, specs []*pb.TaskSpec, patience enqueue.Patience) ([]Enqueued, error) {
 	bytes, err := encodeTasks(specs)
 	if err != nil {
 		return nil, err
@@ -238,7 +242,7 @@ func (c *Client) sendOnStream(ctx context.Context, specs []*pb.TaskSpec) ([]Enqu
 	if c.backend != nil {
 		results, err = c.enqueueOffline(ctx, specs)
 	} else {
-		results, err = c.stream.Enqueue(ctx, specs, bytes, c.options.Timeout)
+		results, err = c.stream.Enqueue(ctx, specs, bytes, c.options.Timeout, patience)
 		err = c.errorOf(err)
 	}
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -194,7 +193,13 @@ func (b *taskBatcher) store(ctx context.Context, tasks []preparedTask) error {
 		if err := ctx.Err(); err != nil {
 			return b.client.errorOf(status.FromContextError(err).Err())
 		}
-		results, err = b.client.enqueue(ctx, specs, (*Client).sendOnStream)
+		patience := enqueue.Patient
+		if len(tasks) > 1 { // with a full queue, each halving would otherwise wait for the whole timeout
+			patience = enqueue.Impatient
+		}
+		results, err = b.client.enqueue(ctx, specs, func(c *Client, ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
+			return c.sendWith(ctx, specs, patience)
+		})
 	}
 	switch {
 	case err == nil:
@@ -205,9 +210,9 @@ func (b *taskBatcher) store(ctx context.Context, tasks []preparedTask) error {
 			b.stored = append(b.stored, task.result)
 		}
 		return nil
-	case mayBeStored(err):
+	case enqueue.MayBeStored(err):
 		b.unknown = len(tasks)
-	case len(tasks) > 1 && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded):
+	case len(tasks) > 1 && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, ErrUnavailable):
 		if err := b.store(ctx, tasks[:len(tasks)/2]); err != nil {
 			return err
 		}
@@ -224,15 +229,4 @@ func withoutTaskIndex(err error) error {
 		return trimField(err, taskIndex.FindString(e.Field))
 	}
 	return err
-}
-
-// mayBeStored reports whether an enqueue has failed without a definite response.
-func mayBeStored(err error) bool {
-	switch status.Code(err) {
-	case codes.DeadlineExceeded:
-		return !enqueue.SaysNotSent(err)
-	case codes.Unavailable, codes.Canceled, codes.Internal, codes.Unknown:
-		return true
-	}
-	return enqueue.SaysUnknown(err)
 }

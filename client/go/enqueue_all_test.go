@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"penstock.internal/penstock"
 	"penstock.internal/penstock/penstocktest"
@@ -113,13 +114,38 @@ func TestEnqueueAllStoresExactlyTheTasksBeforeAFailure(t *testing.T) {
 }
 
 func TestEnqueueAllCountsTheTasksWithAnUnknownOutcome(t *testing.T) {
-	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: reserveAddress(t), FailFast: true}))(t)
-	defer func() { must(0, client.Close())(t) }()
-	_, err := SendDigest.EnqueueAll(t.Context(), client, slices.Values(numerals(1500)))
-	var stopped *penstock.EnqueueAllError
-	if !errors.As(err, &stopped) || !errors.Is(err, penstock.ErrUnavailable) || stopped.Unknown != 1000 {
-		t.Errorf("got %v", err)
+	for protocol, unknown := range map[uint32]int{0: 0, 3: 1000} { // it is unavailable before or after the tasks are sent
+		broker := startProtocolBroker(t)
+		broker.protocol.Store(protocol)
+		client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: broker.endpoint, FailFast: true}))(t)
+		_, err := SendDigest.EnqueueAll(t.Context(), client, slices.Values(numerals(1500)))
+		var stopped *penstock.EnqueueAllError
+		if !errors.As(err, &stopped) || !errors.Is(err, penstock.ErrUnavailable) || stopped.Unknown != unknown {
+			t.Errorf("got %v, want %d unknown tasks", err, unknown)
+		}
+		must(0, client.Close())(t)
 	}
+}
+
+func TestEnqueueAllFillsAQueueBeforeItWaitsForRoom(t *testing.T) {
+	broker := penstocktest.Start(t)
+	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: broker.Endpoint, Timeout: time.Hour}))(t)
+	defer func() { must(0, client.Close())(t) }()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // only ends a hang
+	defer cancel()
+	must(client.Call(ctx, "AdminService.CreateQueue", map[string]any{"queue": map[string]any{"name": "reports", "settings": map[string]any{"maxWaiting": 10}}}))(t)
+	must(SendDigest.Enqueue(ctx, client, "first"))(t)
+	result := async(func() error {
+		_, err := SendDigest.EnqueueAll(ctx, client, slices.Values(numerals(10)))
+		return err
+	})
+	eventually(func() bool {
+		return len(must(client.TaskPage(ctx, penstock.TaskFilter{Queue: "reports"}, 10, ""))(t).Tasks) == 10
+	})
+	worker := penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"reports"}})
+	penstock.Handle(worker, "digest", echo)
+	broker.Work(worker)
+	must(0, <-result)(t)
 }
 
 func TestEnqueueAllIsNamedByTheLimitsThatItAvoids(t *testing.T) {

@@ -48,7 +48,7 @@ func (c *Client) sendForResult(ctx context.Context, specs []*pb.TaskSpec) ([]Enq
 	}
 	response, err := ask[pb.EnqueueResponse](ctx, c, "TaskService/Enqueue", &pb.EnqueueRequest{RequestId: rand.Text(), Task: specs[0]})
 	if err != nil {
-		return nil, trimField(err, "task.")
+		return nil, withRemedy(trimField(err, "task."))
 	}
 	return c.readResults(specs, []*pb.EnqueueResult{response.Result})
 }

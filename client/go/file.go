@@ -2,6 +2,7 @@ package penstock
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 
@@ -51,7 +52,7 @@ func FromPath(path string) Upload { return Upload{content: files.Path(path)} }
 // FromBytes uploads data, which must not change until the enqueue or Attach returns.
 func FromBytes(data []byte) Upload { return Upload{content: files.Bytes(data)} }
 
-// FromReader streams a reader until io.EOF, and does not close it. The result can be uploaded only once.
+// FromReader streams a reader from its position until io.EOF, and does not close it. The result can be uploaded only once.
 func FromReader(reader io.Reader) Upload { return Upload{content: &files.Stream{Reader: reader}} }
 
 // WithContentType sets the media type. Default: by the extension of the file's name.
@@ -73,15 +74,19 @@ func describeFile(name string, source FileSource) (*pb.TaskFile, files.Source, e
 	return nil, nil, errors.New("the source of " + name + " is empty; use FromPath, FromBytes, FromReader or the File of a task")
 }
 
-// WithFile gives the task an input file, which the enqueue uploads first. It replaces an earlier option with the same name.
+// WithFile gives the task an input file, which the enqueue uploads first. Each file of a task needs its own name.
 // Children, follow-up tasks and the steps of a graph take only a File. Definitions and schedules take no files.
 func WithFile(name string, source FileSource) TaskOption {
 	file, content, err := describeFile(name, source)
 	made := checked("files", func(spec *pb.TaskSpec) error {
-		if err == nil {
-			spec.Files = append(slices.DeleteFunc(spec.Files, func(other *pb.TaskFile) bool { return other.Name == name }), file)
+		if err != nil {
+			return err
 		}
-		return err
+		if slices.ContainsFunc(spec.Files, func(other *pb.TaskFile) bool { return other.Name == name }) {
+			return fmt.Errorf("two files have the name %q; give each its own name", name)
+		}
+		spec.Files = append(spec.Files, file)
+		return nil
 	})
 	if content != nil {
 		made.upload = &pendingUpload{file, content}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"penstock.internal/penstock/internal/enqueue"
 	"penstock.internal/penstock/internal/files"
 	"penstock.internal/penstock/internal/pb"
 )
@@ -33,19 +34,14 @@ func uploadFiles(ctx context.Context, uploader *files.Uploader, tasks []NewTask,
 	}
 	var jobs []job
 	for i, task := range tasks {
-		first := len(jobs)
 		for _, option := range task.Options {
 			if option.upload == nil {
-				continue
-			}
-			at := slices.Index(specs[i].Files, option.upload.file)
-			if at < 0 || slices.Contains(jobs[first:], job{i, at, option.upload}) { // the option was replaced or repeated
 				continue
 			}
 			if err := option.upload.content.Check(); err != nil {
 				return ofTask(fileError(&files.SourceError{Name: option.upload.file.Name, Err: err}), i)
 			}
-			jobs = append(jobs, job{i, at, option.upload})
+			jobs = append(jobs, job{i, slices.Index(specs[i].Files, option.upload.file), option.upload})
 		}
 	}
 	if len(jobs) == 0 {
@@ -77,7 +73,7 @@ func (c *Client) enqueueWithFiles(ctx context.Context, tasks []NewTask, specs []
 		return nil, err
 	}
 	enqueued, err := c.enqueue(ctx, specs, send)
-	if err != nil && !mayBeStored(err) {
+	if err != nil && !enqueue.MayBeStored(err) {
 		uploader.Abort(ctx)
 	}
 	return enqueued, err

@@ -43,7 +43,7 @@ const (
 	sendAgain = 9 * time.Minute
 )
 
-const maybe = "; the outcome is unknown: the task may have been enqueued"
+const maybe = unknown + ": the task may have been enqueued"
 
 // `never` and `always` are moments beyond all others. Moments count from any start.
 const (
@@ -51,12 +51,19 @@ const (
 	always = -never
 )
 
+// Patience says what a call does when the broker asks for a later retry, as it does for a full queue.
+type Patience bool
+
+// A Patient call retries until its deadline. An Impatient one fails, if its tasks are definitely not stored.
+const Patient, Impatient Patience = false, true
+
 // A Call is one enqueue: tasks that are stored together or not at all.
 type Call struct {
 	Tasks    int
 	Specs    []*pb.TaskSpec // for their queues
 	Bytes    []byte         // the field `tasks` of an EnqueueStreamRequest, encoded
 	Deadline time.Duration  // when nobody waits any more
+	Patience Patience
 	// Gets the answer, and has room for it.
 	Done chan struct{}
 
@@ -109,13 +116,20 @@ func (f *frame) fail(err error) {
 	}
 }
 
-// deny fails the calls of a frame that this client may not send.
-func (f *frame) deny(err error) {
-	if f.perhapsStored {
-		err = status.Error(status.Code(err), status.Convert(err).Message()+maybe)
+// withOutcome adds to an error that the frame may be stored, if that is so.
+func (f *frame) withOutcome(err error) error {
+	if !f.inDoubt() {
+		return err
 	}
-	f.fail(err)
+	said := status.Convert(err).Proto()
+	said.Message += maybe
+	return status.ErrorProto(said)
 }
+
+func (f *frame) inDoubt() bool { return f.perhapsStored || f.suspect }
+
+// deny fails the calls of a frame that this client may not send.
+func (f *frame) deny(err error) { f.fail(f.withOutcome(err)) }
 
 // frames decides what to send when, and whom to answer what, without network, clock or threads. Its owner guards it.
 type frames struct {
@@ -428,7 +442,7 @@ func (f *frames) onRefused(err error, now time.Duration) {
 	for number, frame := range f.inFlight {
 		if inDoubt {
 			f.bytes -= frame.bytes
-			frame.fail(status.Errorf(codes.ResourceExhausted, "the broker closed the stream because of this request: %s; the outcome is unknown", message))
+			frame.fail(status.Errorf(codes.ResourceExhausted, "the broker closed the stream because of this request: %s"+unknown, message))
 			delete(f.inFlight, number)
 		} else if len(refused) == 0 {
 			frame.suspect = true
@@ -441,7 +455,7 @@ func (f *frames) onRefused(err error, now time.Duration) {
 		if frame.perhapsStored && len(frame.calls) > 1 {
 			// An earlier broker may have had a higher limit; under new numbers it would be stored again.
 			f.bytes -= frame.bytes
-			frame.fail(status.Error(codes.DeadlineExceeded, "the connection was lost, and the request is too large to be sent again (limits.message); the outcome is unknown"))
+			frame.fail(status.Error(codes.DeadlineExceeded, "the connection was lost, and the request is too large to be sent again (limits.message)"+unknown))
 			continue
 		}
 		f.refuseOrSplit(frame, tooLarge(frame.tasks, frame.bytes, f.messageMax))
@@ -474,7 +488,7 @@ func (f *frames) onCut(err error, turn rpc.Turn, now time.Duration) {
 		f.search = rpc.Search{}
 		why := status.Convert(rpc.Explain(f.options, status.Error(codes.Unavailable, ""), err)).Message()
 		for _, frame := range f.waiting {
-			if frame.perhapsStored {
+			if frame.inDoubt() {
 				frame.fail(status.Error(codes.Unavailable, why+maybe))
 			}
 		}
@@ -541,12 +555,12 @@ func (f *frames) failOverdue(frame *frame, sent bool, now time.Duration) bool {
 func (f *frames) overdue(frame *frame, call *Call, sent bool, now time.Duration) error {
 	tooOld := !sent && !frame.mayBeSentAgain(now)
 	refused := !sent && frame.refusal != nil
-	inVain := refused && (f.options.FailFast || call.Deadline <= frame.notBefore)
+	inVain := refused && (f.options.FailFast || call.Deadline <= frame.notBefore || call.Patience == Impatient && !frame.inDoubt())
 	switch {
 	case call.ended || call.Deadline > now && !inVain && !tooOld:
 		return nil
-	case refused && (f.options.FailFast || !frame.perhapsStored && !frame.suspect):
-		return frame.refusal
+	case refused && (f.options.FailFast || !frame.inDoubt()):
+		return frame.withOutcome(frame.refusal)
 	}
 	return f.timeout(sent || frame.firstSent != never, tooOld)
 }

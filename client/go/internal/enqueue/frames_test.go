@@ -284,7 +284,7 @@ func TestAStoppedStreamFailsCalls(t *testing.T) {
 	stream := NewStream(channel, rpc.Options{PauseMin: time.Millisecond, PauseMax: time.Millisecond}, 1<<20)
 	failed := make(chan error)
 	go func() {
-		_, err := stream.Enqueue(context.Background(), []*pb.TaskSpec{{}}, []byte{}, time.Hour)
+		_, err := stream.Enqueue(context.Background(), []*pb.TaskSpec{{}}, []byte{}, time.Hour, Patient)
 		failed <- err
 	}()
 	for stream.isIdle() {
@@ -294,7 +294,7 @@ func TestAStoppedStreamFailsCalls(t *testing.T) {
 	if err := <-failed; !errors.Is(err, ErrStopped) {
 		t.Errorf("under way: %v", err)
 	}
-	if _, err := stream.Enqueue(context.Background(), []*pb.TaskSpec{{}}, nil, time.Hour); !errors.Is(err, ErrStopped) {
+	if _, err := stream.Enqueue(context.Background(), []*pb.TaskSpec{{}}, nil, time.Hour, Patient); !errors.Is(err, ErrStopped) {
 		t.Errorf("later: %v", err)
 	}
 }
@@ -303,4 +303,33 @@ func (s *Stream) isIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.lanes[0].frames.idle()
+}
+
+func TestOnlyACallThatIsNotStoredEndsWithAPlainRejection(t *testing.T) {
+	full := func(s *script) {
+		s.next()
+		s.frames.onAnswer(&pb.EnqueueStreamResponse{
+			FrameNumber: 1, ErrorCode: int32(codes.ResourceExhausted), ErrorMessage: "full", RetryDelay: durationpb.New(time.Second),
+		}, s.now)
+	}
+	for _, test := range []struct {
+		failFast, cut bool
+		patience      Patience
+		want          string
+	}{
+		{patience: Patient},
+		{patience: Impatient, want: "ResourceExhausted: full"},
+		{patience: Impatient, cut: true},
+		{failFast: true, cut: true, want: "ResourceExhausted: full" + maybe},
+	} {
+		s := play(t, rpc.Options{Addresses: []string{"a:1", "b:1"}, FailFast: test.failFast})
+		call := s.call(2, 10)
+		call.Patience = test.patience
+		if test.cut {
+			s.next()
+			s.end(status.Error(codes.Unavailable, "cut"))
+		}
+		full(s)
+		s.expect(fmt.Sprintf("%+v", test), said(call), test.want)
+	}
 }

@@ -5,14 +5,17 @@ import (
 	"strings"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
-// SaysUnknown reports whether an error of Stream.Enqueue says that the tasks may be stored.
-func SaysUnknown(err error) bool { return strings.Contains(err.Error(), "; the outcome is unknown") }
+// unknown is part of each error of Stream.Enqueue whose tasks may have reached the broker without a response.
+const unknown = "; the outcome is unknown"
 
-// SaysNotSent reports whether a timeout of Stream.Enqueue says that the tasks did not reach the broker.
-func SaysNotSent(err error) bool {
-	return strings.Contains(err.Error(), "; nothing was enqueued") || strings.Contains(err.Error(), "; nothing was sent")
+// MayBeStored reports whether the tasks of a failed Stream.Enqueue may be stored.
+func MayBeStored(err error) bool {
+	code := status.Code(err)
+	return code == codes.Internal || code == codes.Unknown || strings.Contains(err.Error(), unknown)
 }
 
 // CheckSize fails if a call's encoded tasks do not fit into a message.

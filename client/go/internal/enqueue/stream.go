@@ -22,7 +22,7 @@ import (
 const keepEvery = 100 * time.Millisecond
 
 // ErrStopped is the error of calls that were under way when the stream was stopped, and of later ones.
-var ErrStopped = status.Error(codes.Canceled, "the client was closed; the outcome is unknown")
+var ErrStopped = status.Error(codes.Canceled, "the client was closed"+unknown)
 
 // errNewToken ends a stream whose token was replaced: it would keep the rights of the old one.
 var errNewToken = errors.New("the token has changed")
@@ -105,13 +105,13 @@ func (s *Stream) now() time.Duration { return time.Since(s.start) }
 
 // Enqueue stores tasks, all or none, whose bytes are the field `tasks` of an EnqueueStreamRequest. It waits at most as
 // long as the context allows, and the timeout.
-func (s *Stream) Enqueue(ctx context.Context, tasks []*pb.TaskSpec, bytes []byte, timeout time.Duration) ([]*pb.EnqueueResult, error) {
+func (s *Stream) Enqueue(ctx context.Context, tasks []*pb.TaskSpec, bytes []byte, timeout time.Duration, patience Patience) ([]*pb.EnqueueResult, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
 	now := s.now()
 	call := s.calls.Get().(*Call)
-	*call = Call{Tasks: len(tasks), Specs: tasks, Bytes: bytes, Deadline: now + timeout, Done: call.Done}
+	*call = Call{Tasks: len(tasks), Specs: tasks, Bytes: bytes, Deadline: now + timeout, Patience: patience, Done: call.Done}
 	if deadline, ok := ctx.Deadline(); ok {
 		call.Deadline = min(call.Deadline, deadline.Sub(s.start))
 	}
