@@ -53,6 +53,7 @@ func FromPath(path string) Upload { return Upload{content: files.Path(path)} }
 func FromBytes(data []byte) Upload { return Upload{content: files.Bytes(data)} }
 
 // FromReader streams a reader from its position until io.EOF, and does not close it. The result can be uploaded only once.
+// If the upload fails or its context ends during a Read that blocks, the call returns without waiting for that Read.
 func FromReader(reader io.Reader) Upload { return Upload{content: &files.Stream{Reader: reader}} }
 
 // WithContentType sets the media type. Default: by the extension of the file's name.

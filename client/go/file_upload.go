@@ -55,9 +55,12 @@ func uploadFiles(ctx context.Context, uploader *files.Uploader, tasks []NewTask,
 	for _, job := range jobs {
 		spec := specs[job.task]
 		file, err := uploader.Upload(ctx, spec.Queue, job.file, job.content)
-		if _, ofSource := err.(*files.SourceError); ofSource {
+		switch _, ofSource := err.(*files.SourceError); {
+		case ofSource && ctx.Err() != nil:
+			return fromStatus(status.Error(status.FromContextError(ctx.Err()).Code(), err.Error()))
+		case ofSource:
 			return ofTask(fileError(err), job.task)
-		} else if err != nil {
+		case err != nil:
 			return err
 		}
 		spec.Files[job.at] = file

@@ -248,6 +248,12 @@ func TestFilesAreRefusedBeforeAnythingIsRead(t *testing.T) {
 	refuses("a file name", enqueue(penstock.WithFile("..", someBytes)))
 	refuses("is empty", enqueue(penstock.WithFile("a", penstock.File{})))
 	refuses("is empty", enqueue(penstock.WithFile("a", nil)))
+	refuses(`two files have the name "first"`, enqueue(penstock.WithFile("first", someBytes)))
+	refuses(`two files have the name "first"`, enqueue(file))
+	written := must(os.Create(filepath.Join(t.TempDir(), "written")))(t)
+	defer func() { must(0, written.Close())(t) }()
+	must(written.WriteString("x"))(t)
+	refuses("seek to the start", enqueue(penstock.WithFile("a", penstock.FromReader(written))))
 	refuses("priority", enqueue(penstock.Priority(10)))
 	_, err := client.Update(ctx, "id", file)
 	refuses("cannot be updated", err)
@@ -267,6 +273,99 @@ func TestFilesAreRefusedBeforeAnythingIsRead(t *testing.T) {
 	queue.AssertEnqueued(RenderReport.With("", penstock.WithFile("first", someBytes)))
 	if err := enqueue(penstock.Priority(1)); err == nil || !strings.Contains(err.Error(), "already been used") || len(queue.Enqueued()) != 1 {
 		t.Errorf("a reader that is used twice: got %v", err)
+	}
+}
+
+// A readerFunc is a source that misbehaves.
+type readerFunc func()
+
+func (r readerFunc) Read([]byte) (int, error) { r(); return 0, io.EOF }
+
+func TestFilesStopWaitingForABlockedReaderWhenTheContextEnds(t *testing.T) {
+	blocksAfter := func(size int, cancel func()) penstock.Upload {
+		return penstock.FromReader(io.MultiReader(bytes.NewReader(make([]byte, size)), readerFunc(func() { cancel(); <-t.Context().Done() })))
+	}
+	for _, size := range []int{0, 3 << 20} {
+		queue, attempt := penstocktest.NewQueue(t, penstocktest.QueueOptions{}), penstocktest.NewAttempt(t, RenderReport.With(""))
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := RenderReport.Enqueue(ctx, queue.Client(), "", penstock.WithFile("a", blocksAfter(size, cancel)))
+		if !errors.Is(err, context.Canceled) || errors.Is(err, penstock.ErrInvalid) || len(queue.Enqueued()) != 0 {
+			t.Errorf("an enqueue: got %v", err)
+		}
+		_, err = attempt.Task.Attach(attempt.Context, "a", blocksAfter(size, func() { attempt.Cancel(penstock.ErrRunTimeout) }))
+		if err != penstock.ErrRunTimeout {
+			t.Errorf("Attach: got %v", err)
+		}
+	}
+}
+
+func TestFilesPassOnThePanicOfAReader(t *testing.T) {
+	attempt := penstocktest.NewAttempt(t, RenderReport.With(""))
+	defer func() {
+		if got := recover(); got != "broken" {
+			t.Errorf("got %v", got)
+		}
+	}()
+	must(attempt.Task.Attach(attempt.Context, "a", penstock.FromReader(readerFunc(func() { panic("broken") }))))(t)
+}
+
+func TestFilesAboveTheLimitFailAtOnceIfTheirReaderHasASize(t *testing.T) {
+	huge := writeRows(t, "")
+	must(0, os.Truncate(huge, 256<<20+1))(t) // sparse
+	reader := must(os.Open(huge))(t)
+	defer func() { must(0, reader.Close())(t) }()
+	_, err := RenderReport.Enqueue(t.Context(), penstocktest.Start(t).Client(), "", penstock.WithFile("a", penstock.FromReader(reader)))
+	if read := must(reader.Seek(0, io.SeekCurrent))(t); err == nil || !strings.Contains(err.Error(), "limits.file") || read > 64<<10 {
+		t.Errorf("got %v after %d bytes", err, read)
+	}
+}
+
+func TestFilesHaveLinksBeforeTheirTaskHasRun(t *testing.T) {
+	broker := penstocktest.Start(t, penstocktest.Options{Arguments: []string{"--web.address", "127.0.0.1:0"}})
+	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{})
+	links := func(client *penstock.Client, work func(*penstock.Worker)) (output, input *penstock.FileLink) {
+		ctx, worker := t.Context(), penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"reports"}})
+		penstock.Handle(worker, "render", func(ctx context.Context, task *penstock.Task, _ string) (penstock.File, error) {
+			return task.Attach(ctx, "März 1.csv", penstock.FromBytes([]byte("output")))
+		})
+		id := must(client.Enqueue(ctx, "reports", "render", "", penstock.WithFile("März 1.csv", someBytes), penstock.KeepInput(true)))(t)
+		output = must(client.FileLink(ctx, id, "März 1.csv", 0))(t)
+		input = must(client.FileLink(ctx, id, "März 1.csv", time.Hour, penstock.FileOptions{Input: true}))(t)
+		if longer := output.ExpireTime.Sub(input.ExpireTime); longer.Round(time.Hour) != 23*time.Hour {
+			t.Errorf("got %+v and %+v", output, input)
+		}
+		if _, err := client.FileLink(ctx, id, "März 1.csv", 31*24*time.Hour); !errors.Is(err, penstock.ErrInvalid) {
+			t.Errorf("a lifetime above the limit: got %v", err)
+		}
+		work(worker)
+		must(RenderReport.Result(ctx, client, id))(t)
+		if _, err := client.FileLink(ctx, id, "other", 0); !errors.Is(err, penstock.ErrNotFound) {
+			t.Errorf("a missing file of a finished task: got %v", err)
+		}
+		return output, input
+	}
+	links(queue.Client(), func(worker *penstock.Worker) { queue.Work(worker); queue.RunUntilIdle() })
+	output, input := links(broker.Client(), broker.Work)
+	for want, link := range map[string]*penstock.FileLink{"output": output, "x": input} {
+		response := must(http.Get(link.URL))(t)
+		if got := must(io.ReadAll(response.Body))(t); response.Body.Close() != nil || string(got) != want {
+			t.Errorf("got status %d and %q, want %q", response.StatusCode, got, want)
+		}
+	}
+}
+
+func TestFilesCannotBeUsedInAHook(t *testing.T) {
+	broker, failures := penstocktest.Start(t), make(chan error, 1)
+	must(RenderReport.Enqueue(t.Context(), broker.Client(), "", penstock.WithFile("a", someBytes), penstock.StartWithin(time.Minute)))(t)
+	broker.Advance(2 * time.Minute)
+	worker := penstock.NewWorker(penstock.WorkerOptions{Hooks: penstock.Hooks{OnDead: func(ctx context.Context, task *penstock.Task, _ error) {
+		_, err := task.Attach(ctx, "b", someBytes)
+		failures <- err
+	}}})
+	RenderReport.Handle(worker, renderReport)
+	broker.Work(worker)
+	if err := <-failures; !errors.Is(err, penstock.ErrState) || !strings.Contains(err.Error(), "use a Client") {
+		t.Errorf("got %v", err)
 	}
 }
 

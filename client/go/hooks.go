@@ -79,7 +79,9 @@ func (w *Worker) onDeadTask(dead *pb.DeadTask) {
 		err = fmt.Errorf("%s: %s", cause.GetType(), cause.GetMessage())
 	}
 	run := session.Ended(dead.Task)
-	run.Value = newTaskContext(w.base, run)
+	own := newTaskContext(w.base, run)
+	own.reports.end(errRunEnded)
+	run.Value = own
 	w.lastDeadHook = w.callAfter(w.lastDeadHook, "OnDead", run, err, w.options.Hooks.OnDead)
 }
 

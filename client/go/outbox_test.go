@@ -161,6 +161,7 @@ func TestOutboxUIDsAreTaskIDsInATestQueue(t *testing.T) {
 		t.Errorf("before the tasks have run: got %v", err)
 	}
 	queue.RunUntilIdle()
+	must(client.Get(ctx, strings.ToUpper(strings.ReplaceAll(uid, "-", ""))))(t)
 	got, outcomes := must(SendWelcome.Result(ctx, client, uid))(t), must(SendWelcome.WaitAll(ctx, client, others))(t)
 	if got != "sent to ada" || !errors.Is(outcomes[0].Err, penstock.ErrCancelled) || outcomes[1].Value != "sent to eve" {
 		t.Errorf("got %q and %+v", got, outcomes)

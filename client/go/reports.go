@@ -11,7 +11,7 @@ import (
 	"penstock.internal/penstock/internal/session"
 )
 
-var errRunEnded = &Error{Message: "the attempt has ended; emit output, use files and report costs before the handler returns", code: codes.FailedPrecondition, kind: ErrState}
+var errRunEnded = &Error{Message: "the attempt has ended; emit output, use files and report costs before the handler returns; afterwards, use a Client to read files", code: codes.FailedPrecondition, kind: ErrState}
 
 // runReports are the output and costs of a run. They use their own RPCs, and must reach the broker before the outcome.
 type runReports struct {

@@ -1,6 +1,7 @@
 package penstock
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -83,7 +84,7 @@ func (t *Task) Attach(ctx context.Context, name string, source FileSource) (File
 	if err != nil {
 		uploader.Call = t.worker.call // also works after the attempt has ended
 		uploader.Abort(ctx)
-		return File{}, fileError(err)
+		return File{}, cmp.Or(context.Cause(ctx), fileError(err))
 	}
 	return fileOf(file), nil
 }

@@ -3,14 +3,17 @@ package penstocktest
 import (
 	"cmp"
 	"crypto/rand"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/files"
@@ -20,6 +23,8 @@ import (
 const (
 	fileBytesMax = 256 << 20 // the broker's default
 	partBytes    = 1 << 20
+
+	defaultLinkLifetime, linkLifetimeMax = 24 * time.Hour, 30 * 24 * time.Hour
 )
 
 // A content is an upload, or the data of a file. Like finished tasks, it is kept once a task has had it.
@@ -27,6 +32,7 @@ type content struct {
 	parts map[uint64][]byte // by offset, until it is complete
 	data  []byte
 	used  bool
+	ended error // why the upload has failed
 }
 
 // An attachment is a file that becomes an output when its task completes.
@@ -49,6 +55,8 @@ func (s *store) callFiles(method string, request, response proto.Message) error 
 		return nil
 	case *pb.AttachFileRequest:
 		return s.attach(request)
+	case *pb.CreateFileLinkRequest:
+		return s.link(method, request, response.(*pb.CreateFileLinkResponse))
 	case *pb.ReadFileRequest:
 		t, err := s.target(method, request)
 		if err != nil {
@@ -79,8 +87,11 @@ func (s *store) upload(request *pb.UploadFileRequest, response *pb.UploadFileRes
 		return status.Error(codes.NotFound, "the upload was aborted")
 	}
 	if max(end, request.SizeHint) > fileBytesMax {
-		delete(s.contents, id)
-		return overLimit("limits.file", "the file %q exceeds %d bytes (the default limits.file); split it into several files", request.Name, fileBytesMax)
+		clear(upload.parts)
+		upload.ended = overLimit("limits.file", "the file %q exceeds %d bytes (the default limits.file); split it into several files", request.Name, fileBytesMax)
+	}
+	if upload.ended != nil {
+		return upload.ended
 	}
 	upload.parts[request.Offset] = slices.Clone(request.Data)
 	contentType := cmp.Or(request.ContentType, contentTypeOf(request.Name))
@@ -92,6 +103,24 @@ func (s *store) upload(request *pb.UploadFileRequest, response *pb.UploadFileRes
 		}
 		upload.parts, response.File.Size, response.File.Sha256 = nil, end, request.Sha256
 	}
+	return nil
+}
+
+// link returns a URL that leads nowhere.
+func (s *store) link(method string, request *pb.CreateFileLinkRequest, response *pb.CreateFileLinkResponse) error {
+	lifetime := cmp.Or(request.Lifetime.AsDuration(), defaultLinkLifetime)
+	if lifetime < time.Second || lifetime > linkLifetimeMax {
+		return status.Errorf(codes.InvalidArgument, "lifetime: must be 1 s to 30 days, got %v", lifetime)
+	}
+	t, err := s.target(method, request)
+	if err == nil && t.finished() {
+		_, err = t.selectFile(&pb.ReadFileRequest{Name: request.Name, Input: request.Input})
+	}
+	if err != nil {
+		return err
+	}
+	response.Url = "https://penstock.invalid/" + t.TaskId + "/" + url.PathEscape(request.Name)
+	response.ExpireTime = timestamppb.New(s.now().AsTime().Add(lifetime))
 	return nil
 }
 

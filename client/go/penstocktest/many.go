@@ -1,6 +1,8 @@
 package penstocktest
 
 import (
+	"strings"
+
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -13,7 +15,7 @@ func (s *store) EnqueueRows(specs []*pb.TaskSpec, uids []string) error {
 	s.mu.Lock()
 	results, err := s.add(specs)
 	for i, result := range results {
-		s.byID[uids[i]] = s.byID[result.TaskId]
+		s.byID[uidKey(uids[i])] = s.byID[result.TaskId]
 	}
 	s.mu.Unlock()
 	if err == nil && s.inline {
@@ -21,6 +23,9 @@ func (s *store) EnqueueRows(specs []*pb.TaskSpec, uids []string) error {
 	}
 	return err
 }
+
+// uidKey is the same for each spelling of a UUID.
+func uidKey(uid string) string { return strings.ToLower(strings.ReplaceAll(uid, "-", "")) }
 
 func (s *store) waitTasks(request *pb.WaitTasksRequest, response *pb.WaitTasksResponse) error {
 	for i, id := range request.TaskIds {

@@ -118,7 +118,7 @@ func (s *store) target(method string, request proto.Message) (*task, error) {
 	if !ok {
 		return nil, bridge.Unsupported(method)
 	}
-	if found := s.byID[named.GetTaskId()]; found != nil {
+	if found := cmp.Or(s.byID[named.GetTaskId()], s.byID[uidKey(named.GetTaskId())]); found != nil {
 		if isKeyed && cmp.Or(keyed.GetType(), found.Spec.Type) != found.Spec.Type {
 			return nil, status.Errorf(codes.FailedPrecondition, "task %s has the type %q, not %q", found.TaskId, found.Spec.Type, keyed.GetType())
 		}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/iotest"
@@ -130,6 +131,35 @@ func TestATruncatedSourceIsAborted(t *testing.T) {
 	}
 }
 
+func TestAPathMayBeAPipe(t *testing.T) {
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	broker, data, uploaded := &fakeBroker{}, randomBytes(3*ChunkBytes+1), make(chan error)
+	go func() {
+		uploader := Uploader{Call: broker.call}
+		_, err := uploader.Upload(t.Context(), "q", &pb.TaskFile{Name: "a"}, Path(fmt.Sprint("/dev/fd/", reader.Fd())))
+		uploaded <- err
+	}()
+	_, err = writer.Write(data) // more than the pipe holds, so the path is open when it returns
+	if err := errors.Join(err, writer.Close(), <-uploaded, reader.Close()); err != nil || !bytes.Equal(broker.data, data) {
+		t.Errorf("got %d bytes, %v", len(broker.data), err)
+	}
+}
+
+func TestAPathThatShrinksIsNotStored(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a")
+	if err := os.WriteFile(path, randomBytes(20*ChunkBytes), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	broker := &fakeBroker{onPart: func(*pb.UploadFileRequest) error { return os.Truncate(path, 0) }}
+	uploader := Uploader{Call: broker.call}
+	if _, err := uploader.Upload(t.Context(), "q", &pb.TaskFile{Name: "a"}, Path(path)); err == nil || !strings.Contains(err.Error(), "shrank") || broker.file.Sha256 != "" {
+		t.Errorf("got %v for %v", err, broker.file)
+	}
+}
+
 func TestAnUploadReturnsTheReasonForItsDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release, tooLarge := make(chan struct{}), status.Error(codes.InvalidArgument, "too large")
@@ -199,12 +229,31 @@ func TestACorruptDownloadIsIncompleteAndLeavesItsPathUnchanged(t *testing.T) {
 	}
 }
 
-func TestSaveReplacesOnlyRegularFiles(t *testing.T) {
-	link := filepath.Join(t.TempDir(), "link")
+func TestSaveKeepsLinksDevicesAndPermissions(t *testing.T) {
+	directory := t.TempDir()
+	link, target, save := filepath.Join(directory, "link"), filepath.Join(directory, "target"), func(path string) error {
+		return Save(path, bytes.NewReader([]byte("new")))
+	}
 	if err := os.Symlink("target", link); err != nil {
 		t.Fatal(err)
 	}
-	if err := Save(link, bytes.NewReader(nil)); err == nil {
-		t.Error("the link was replaced")
+	for path, want := range map[string]string{link: "broken symbolic link", directory: "include the name", "": `cannot write ""`} {
+		if err := save(path); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v", path, err)
+		}
+	}
+	if err := errors.Join(os.WriteFile(target, nil, 0o600), os.Chmod(target, 0o666), save(link)); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(target); err != nil || info.Size() != 3 || info.Mode().Perm() != 0o666 {
+		t.Errorf("got %v, %v", info, err)
+	}
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	saveErr := errors.Join(save(fmt.Sprint("/dev/fd/", writer.Fd())), writer.Close())
+	if got, err := io.ReadAll(reader); errors.Join(saveErr, err, reader.Close()) != nil || string(got) != "new" {
+		t.Errorf("a pipe: got %q, %v, %v", got, saveErr, err)
 	}
 }

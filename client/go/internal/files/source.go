@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync/atomic"
 )
 
@@ -13,7 +14,7 @@ import (
 type Source interface {
 	// Check finds the problems that show without reading.
 	Check() error
-	// Open returns the content and its expected size, which is 0 if unknown.
+	// Open returns the content and its expected size, which is 0 if unknown. Content with a size never blocks a Read.
 	Open() (content io.ReadCloser, sizeHint int64, err error)
 }
 
@@ -52,6 +53,11 @@ func (p Path) Check() error {
 
 // Open implements Source.
 func (p Path) Open() (io.ReadCloser, int64, error) {
+	if info, err := os.Stat(string(p)); err == nil && !info.Mode().IsRegular() {
+		reader, writer := io.Pipe()
+		go func() { writer.CloseWithError(p.copyTo(writer)) }() // opening a named pipe waits for its writer
+		return reader, 0, nil
+	}
 	file, err := os.Open(string(p))
 	if err != nil {
 		return nil, 0, err
@@ -60,8 +66,40 @@ func (p Path) Open() (io.ReadCloser, int64, error) {
 	if err != nil {
 		return nil, 0, errors.Join(err, file.Close())
 	}
-	return file, info.Size(), nil
+	return openedPath{file, info.Size()}, info.Size(), nil
 }
+
+func (p Path) copyTo(writer io.Writer) error {
+	file, err := os.Open(string(p))
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(writer, file)
+	return errors.Join(err, file.Close())
+}
+
+// An openedPath fails at its end if the file has shrunk, which would otherwise look like complete content.
+type openedPath struct {
+	file *os.File
+	size int64
+}
+
+func (o openedPath) Read(into []byte) (int, error) {
+	count, err := o.file.Read(into)
+	if err != io.EOF {
+		return count, err
+	}
+	info, err := o.file.Stat()
+	if err != nil {
+		return count, err
+	}
+	if info.Size() < o.size {
+		return count, fmt.Errorf("%s shrank from %d to %d bytes during the upload", o.file.Name(), o.size, info.Size())
+	}
+	return count, io.EOF
+}
+
+func (o openedPath) Close() error { return o.file.Close() }
 
 // Bytes is content in memory.
 type Bytes []byte
@@ -90,7 +128,29 @@ func (s *Stream) Check() error {
 	if s.opened.Load() {
 		return errOpened
 	}
+	if position, size := extent(s.Reader); size > 0 && position >= size {
+		return errors.New("its reader is at its end, so the file would be empty; seek to the start first, or use FromPath or FromBytes")
+	}
 	return nil
+}
+
+// extent returns the position and the size of a standard reader, or zeros if they are unknown.
+func extent(reader io.Reader) (position, size int64) {
+	switch reader := reader.(type) {
+	case *bytes.Buffer:
+		return 0, int64(reader.Len())
+	case *bytes.Reader:
+		return reader.Size() - int64(reader.Len()), reader.Size()
+	case *strings.Reader:
+		return reader.Size() - int64(reader.Len()), reader.Size()
+	case *os.File:
+		if info, err := reader.Stat(); err == nil && info.Mode().IsRegular() {
+			if position, err := reader.Seek(0, io.SeekCurrent); err == nil {
+				return position, info.Size()
+			}
+		}
+	}
+	return 0, 0
 }
 
 // Open implements Source. Closing the result leaves the application's reader open.
@@ -98,5 +158,6 @@ func (s *Stream) Open() (io.ReadCloser, int64, error) {
 	if s.opened.Swap(true) {
 		return nil, 0, errOpened
 	}
-	return io.NopCloser(s.Reader), 0, nil
+	position, size := extent(s.Reader)
+	return io.NopCloser(s.Reader), size - position, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"io"
 	"sync"
 	"time"
 
@@ -47,7 +46,7 @@ func (u *Uploader) Abort(ctx context.Context) {
 	u.started = nil
 }
 
-// Upload reads a source once, on the calling goroutine, and returns the complete file. `file` has its name and content type.
+// Upload reads a source once, and returns the complete file. `file` has its name and content type.
 func (u *Uploader) Upload(ctx context.Context, queue string, file *pb.TaskFile, source Source) (*pb.TaskFile, error) {
 	content, sizeHint, err := source.Open()
 	if err != nil {
@@ -55,8 +54,12 @@ func (u *Uploader) Upload(ctx context.Context, queue string, file *pb.TaskFile, 
 	}
 	defer func() { _ = content.Close() }() // it was only read
 	hash, fileID, offset := sha256.New(), "", uint64(0)
-	next := func(buffer []byte) (*pb.UploadFileRequest, error) {
-		data, ended, err := fill(content, buffer)
+	read := fill
+	if sizeHint == 0 {
+		read = fillOrAbandon
+	}
+	next := func(ctx context.Context, buffer []byte) (*pb.UploadFileRequest, error) {
+		data, ended, err := read(ctx, content, buffer)
 		if err != nil {
 			return nil, &SourceError{file.Name, err}
 		}
@@ -73,7 +76,7 @@ func (u *Uploader) Upload(ctx context.Context, queue string, file *pb.TaskFile, 
 		}
 		return request, nil
 	}
-	request, err := next(make([]byte, ChunkBytes))
+	request, err := next(ctx, make([]byte, ChunkBytes))
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +103,7 @@ func (u *Uploader) send(ctx context.Context, request *pb.UploadFileRequest) (*pb
 }
 
 // sendUntilLast sends parts concurrently. It returns the last one unsent, once the broker has all others.
-func (u *Uploader) sendUntilLast(ctx context.Context, partSize int, next func([]byte) (*pb.UploadFileRequest, error)) (*pb.UploadFileRequest, error) {
+func (u *Uploader) sendUntilLast(ctx context.Context, partSize int, next func(context.Context, []byte) (*pb.UploadFileRequest, error)) (*pb.UploadFileRequest, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var sending sync.WaitGroup
@@ -117,7 +120,7 @@ func (u *Uploader) sendUntilLast(ctx context.Context, partSize int, next func([]
 		if buffer == nil {
 			buffer = make([]byte, partSize)
 		}
-		request, err := next(buffer)
+		request, err := next(ctx, buffer)
 		if err != nil {
 			failure.add(err)
 			break
@@ -140,18 +143,4 @@ func (u *Uploader) sendUntilLast(ctx context.Context, partSize int, next func([]
 	}
 	sending.Wait()
 	return nil, failure.get()
-}
-
-// fill is io.ReadFull, except that io.ErrUnexpectedEOF from a truncated source stays an error.
-func fill(from io.Reader, buffer []byte) (data []byte, ended bool, err error) {
-	size := 0
-	for size < len(buffer) && err == nil {
-		var count int
-		count, err = from.Read(buffer[size:])
-		size += count
-	}
-	if err == io.EOF {
-		return buffer[:size], true, nil
-	}
-	return buffer[:size], false, err
 }
