@@ -247,4 +247,4 @@ def test_many_rows_reach_postgresql_asynchronously(postgres: Postgres) -> None:
 
 def test_a_test_queue_takes_a_uid_as_a_task_id(database: sqlite3.Connection, penstock_queue: TestQueue) -> None:
     client, uids = penstock.default_client(), penstock.enqueue_all_in(database, map(double.with_args, [1, 2]))
-    assert (client.wait_all(uids), client.wait(double.enqueue_in(database, 3))) == ([2, 4], 6)
+    assert (client.wait_all(uids), client.wait(double.enqueue_in(database, 3).upper())) == ([2, 4], 6)

@@ -18,6 +18,8 @@ import pytest
 
 import penstock
 from penstock import Client, Context, File, NewTask, Worker, default_client, errors
+from penstock._outbox import Outbox
+from penstock._worker_core import WorkerCore
 from penstock.testing import TestBroker
 from worker_support import PATIENCE, death_of, until
 
@@ -190,6 +192,46 @@ def test_a_cancellation_ends_an_attach(penstock_broker: TestBroker) -> None:
         default_client().cancel(task)
         with pytest.raises(errors.TaskCancelled):
             task.wait(PATIENCE)
+
+
+@tasks.task(processes=True, max_attempts=2, initial_backoff=0.001)
+def resume_in_child(context: Context) -> bytes:
+    return resume.function(context)  # type: ignore[no-any-return]
+
+
+@tasks.task(max_attempts=2, initial_backoff=0.001)
+def resume(context: Context) -> bytes:
+    if context.attempt > 1:
+        return context.open(context.read_checkpoint(File)).read()
+    for content in (b"first", b"saved"):
+        context.save_checkpoint(context.attach("state", content))
+    context.attach("state", b"unsaved")
+    context.attach("stale", b"")
+    raise penstock.Retry(delay=0)
+
+
+@pytest.mark.parametrize("handler", [resume, resume_in_child])
+def test_a_checkpoint_keeps_exactly_the_files_before_it(
+    handler: Any, penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def hold(core: WorkerCore, run: Any, checkpoint: Any) -> None:
+        """As on a slow Work stream, the frame with the checkpoint arrives only with the outcome."""
+        run.checkpoint = held[run.id] = checkpoint
+
+    def add_after_checkpoint(outbox: Outbox, run: Any, *outcome: Any) -> None:
+        if run.id in held:
+            outbox.progress[run.id] = (run.token, 0.0, "", held.pop(run.id))
+        add(outbox, run, *outcome)
+
+    held: dict[str, Any] = {}
+    add = Outbox.add
+    monkeypatch.setattr(WorkerCore, "on_checkpoint", hold)
+    monkeypatch.setattr(Outbox, "add", add_after_checkpoint)
+    with Worker(tasks):
+        task = handler.enqueue()
+        assert task.wait(PATIENCE) == b"saved"
+    assert [file.name for file in default_client().get(task).files] == ["state"]
+    assert task.open_file("state").read() == b"saved"
 
 
 def test_the_children_of_a_map_share_a_file(penstock_broker: TestBroker) -> None:

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import dataclasses
+import datetime
 import io
 import os
+import socket
 import zipfile
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -80,6 +84,80 @@ def test_an_invalid_source_is_refused(files: Any, message: str, penstock_queue: 
     assert (raised.value.field, penstock_queue.tasks) == ("files", [])
 
 
+@pytest.mark.parametrize(
+    "make", [lambda: Trickle(b"data"), lambda: (each for each in [b"data"]), lambda: map(str.encode, ["data"])]
+)
+def test_a_stream_is_not_read_twice(make: Callable[[], Any], penstock_queue: TestQueue) -> None:
+    stream = make()
+    enqueue(a=stream)
+    with pytest.raises(errors.InvalidArgument, match="already been read"):
+        enqueue(a=stream)
+
+
+def test_a_reader_must_be_rewound_after_a_failed_upload(penstock_queue: TestQueue) -> None:
+    class Flaky(io.BytesIO):
+        broken = True
+
+        def read(self, size: int | None = -1) -> bytes:
+            if self.broken and self.tell():
+                raise OSError("the source broke")
+            return super().read(size)
+
+    reader = Flaky(LARGE)
+    with pytest.raises(OSError, match="the source broke"):
+        enqueue(a=reader)
+    reader.broken = False
+    with pytest.raises(errors.InvalidArgument, match=r"already been read.*seek\(0\)"):
+        enqueue(a=reader)
+    reader.seek(0)
+    assert enqueue(a=reader).open_file("a").read() == LARGE
+
+
+def test_the_reader_of_a_task_is_refused_at_its_end(penstock_queue: TestQueue) -> None:
+    async def main() -> None:
+        client = default_client().as_async()
+        async with await client.open_file(task, "a") as reader:
+            await reader.read()
+            await client.enqueue("q", "t", files={"a": reader})
+
+    task = enqueue(a=b"data")
+    with task.open_file("a") as reader:
+        reader.read()
+        with pytest.raises(errors.InvalidArgument, match="at its end"):
+            enqueue(a=reader)
+    with pytest.raises(errors.InvalidArgument, match="at its end"):
+        asyncio.run(main())
+
+
+@pytest.mark.parametrize("size", [100_000, len(LARGE) + 1])
+def test_a_path_that_changes_during_its_upload_is_refused(
+    size: int, penstock_queue: TestQueue, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def resize(files: MemoryFiles, request: Any) -> Any:
+        os.truncate(path, size)
+        return upload(files, request)
+
+    path, upload = tmp_path / "data", MemoryFiles._upload
+    path.write_bytes(LARGE)
+    monkeypatch.setattr(MemoryFiles, "_upload", resize)
+    with pytest.raises(errors.FailedPrecondition, match="changed while it was read"):
+        enqueue(a=path)
+    assert penstock_queue.tasks == []
+
+
+def test_an_async_call_reads_many_small_chunks_in_one_turn_of_the_loop(penstock_queue: TestQueue) -> None:
+    def lines() -> Iterator[bytes]:
+        for _ in range(100):
+            seen.add(turn.get())
+            turn.set(turn.get() + 1)
+            yield b"line\n"
+
+    seen: set[int] = set()
+    turn = contextvars.ContextVar("turn", default=0)  # each hop to a thread starts with a new copy
+    asyncio.run(default_client().as_async().enqueue("q", "t", files={"a": lines()}))
+    assert len(seen) == 100
+
+
 def test_a_file_above_the_limit_is_refused(penstock_queue: TestQueue, tmp_path: Path) -> None:
     with (tmp_path / "large").open("wb") as file:
         file.truncate((256 << 20) + 1)
@@ -150,6 +228,9 @@ def test_a_download_replaces_its_path_only_if_it_is_intact(penstock_queue: TestQ
     assert (os.listdir(tmp_path), path.read_bytes()) == (["copy"], b"earlier")
     with pytest.raises(errors.InvalidArgument, match="is a directory"):
         task.download("a", tmp_path)
+    for missing in (tmp_path / "no" / "copy", f"{tmp_path}/no/"):
+        with pytest.raises(errors.InvalidArgument, match="directory '.*/no' does not exist"):
+            task.download("a", missing)
 
 
 def test_a_download_does_not_replace_a_pipe(penstock_queue: TestQueue, tmp_path: Path) -> None:
@@ -163,11 +244,57 @@ def test_an_async_client_reads_in_chunks(penstock_queue: TestQueue, tmp_path: Pa
     async def main() -> list[bytes]:
         task = await default_client().as_async().enqueue("q", "t", files={"a": LARGE})
         await task.download("a", tmp_path / "copy")
-        assert task in (await task.file_link("a")).url
         async with await task.open_file("a") as reader:
             return [await reader.read(3), *[chunk async for chunk in reader]]
 
     assert b"".join(asyncio.run(main())) == LARGE == (tmp_path / "copy").read_bytes()
+
+
+def test_a_download_waits_for_a_stream_writer(penstock_queue: TestQueue) -> None:
+    async def main() -> None:
+        near, far = socket.socketpair()
+        (_, writer), (reader, other) = [await asyncio.open_connection(sock=each) for each in (near, far)]
+        received = asyncio.create_task(reader.readexactly(len(LARGE)))
+        await default_client().as_async().download(task, "a", writer)
+        assert writer.transport.get_write_buffer_size() <= writer.transport.get_write_buffer_limits()[1]
+        assert await received == LARGE
+        for each in (writer, other):
+            each.close()
+            await each.wait_closed()
+
+    task = enqueue(a=LARGE)
+    asyncio.run(main())
+
+
+def test_content_types_are_those_of_a_broker(penstock_queue: TestQueue) -> None:
+    files = default_client().get(enqueue(**dict.fromkeys(["a.csv.gz", "b.XML", "c.py", "csv"], b""))).input_files
+    assert [file.content_type.removeprefix("application/") for file in files] == ["gzip", "xml", *["octet-stream"] * 2]
+
+
+def test_a_completed_task_has_its_inputs_only_with_keep_input(penstock_queue: TestQueue) -> None:
+    nothing = penstock.Handlers("q").task("files.nothing")(lambda: None)
+    dropped, kept = (nothing.options(files={"a": b"data"}, keep_input=keep).enqueue() for keep in (False, True))
+    penstock_queue.run_until_idle()
+    assert kept.open_file("a").read() == b"data"
+    with pytest.raises(errors.NotFound, match="keep_input"):
+        dropped.open_file("a")
+
+
+def test_links_follow_the_rules_of_a_broker(penstock_queue: TestQueue) -> None:
+    task = penstock.Handlers("q").task("files.linked")(lambda: None).options(files={"a": b""}).enqueue()
+    penstock_queue.advance(86_400)
+    link = task.file_link("a b", lifetime=60)
+    assert link.url == f"https://penstock.invalid/{task}/a%20b"
+    assert link.expire_time > datetime.datetime.now(datetime.UTC) + datetime.timedelta(hours=23)
+    assert task.file_link("a", input=True).url != task.file_link("a").url
+    with pytest.raises(errors.NotFound):
+        task.file_link("b", input=True)
+    for name, lifetime in (("a", 0), ("a", 31 * 86_400), ("a/b", 60)):
+        with pytest.raises(errors.InvalidArgument):
+            task.file_link(name, lifetime=lifetime)
+    task.wait()
+    with pytest.raises(errors.NotFound):
+        task.file_link("b")
 
 
 def test_a_retry_keeps_only_the_files_of_completed_steps_and_checkpoints(penstock_queue: TestQueue) -> None:
@@ -241,6 +368,33 @@ def test_assertions_compare_the_content(penstock_queue: TestQueue) -> None:
     penstock_queue.assert_enqueued(NewTask("q", "t", files={"a": b"data"}))
     penstock_queue.assert_enqueued("t", files={"a": b"other"}, count=0)
     penstock_queue.assert_enqueued("t", files={"b": io.BytesIO()}, count=0)
+
+
+def test_a_follow_up_with_another_file_is_not_a_repeat(penstock_queue: TestQueue) -> None:
+    handlers = penstock.Handlers("q")
+
+    @handlers.task("files.split")
+    def split(context: Context) -> None:
+        for content in (b"same", b"%d" % context.attempt):
+            context.enqueue("q", "part", files={"in": context.attach(content.decode(), content)}, delay=60)
+        context.save_checkpoint(1)
+        if context.attempt == 1:
+            raise RuntimeError
+
+    split.enqueue().wait()
+    for content in (b"same", b"1", b"2"):
+        penstock_queue.assert_enqueued("part", files={"in": content})
+
+
+def test_an_input_keeps_its_name_if_another_has_the_same_content() -> None:
+    @penstock.Handlers("q").task("files.twins")
+    def twins(context: Context) -> list[str]:
+        assert context.files is context.files
+        return [context.open(name).file.name for name in context.files]
+
+    with TestQueue():
+        (file,) = default_client().get(twins.options(files={"a": b""}).enqueue()).input_files
+        assert twins.options(files={"a": file, "b": file}).enqueue().wait() == ["a", "b"]
 
 
 def test_a_fake_context_has_files() -> None:

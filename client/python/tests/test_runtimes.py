@@ -84,6 +84,9 @@ with worker:
     assert [wait.get() for wait in waits] == list(range(0, 60, 2))
     subprocess.run(["true"], check=True)  # gevent forks for this
     assert double.enqueue(1).wait() == 2
+    client = penstock.default_client()
+    assert client.wait_all(client.enqueue_all([double.with_args(2)])) == [4]
+assert len(client.enqueue("files", "t", files={{"a": bytes(3 << 20)}}).open_file("a").read()) == 3 << 20
 for _ in range(20): penstock.default_client().submit("late", "t")
 """)
     assert penstock_broker.client().queues.get("late").stats.available == 20

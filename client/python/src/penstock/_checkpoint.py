@@ -51,4 +51,5 @@ def is_repeat(spec: bytes, stored: Any) -> bool:
 
 
 def _identity(task: Any) -> tuple[object, ...]:
-    return task.queue, task.type, task.payload, task.key, task.group, task.unique_key.key
+    files = {file.name: file.sha256 for file in task.files}
+    return task.queue, task.type, task.payload, task.key, task.group, task.unique_key.key, files

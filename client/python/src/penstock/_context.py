@@ -91,6 +91,8 @@ class Context:
         "_delivery",
         "_detached",
         "_ended",
+        "_has_checkpoint",
+        "_inputs",
         "_interrupted",
         "_is_argument",
         "_output",
@@ -110,6 +112,8 @@ class Context:
 
     _blocked_loop: asyncio.AbstractEventLoop | None  # set only by test helpers that call a handler from a coroutine
     _deadline: float  # set only when a step has restarted the run timeout
+    _has_checkpoint: bool  # set only by save_checkpoint
+    _inputs: Mapping[str, File]  # set only by files
     _is_argument: bool  # set only if the handler takes this context, and so may well use steps
     _variables: contextvars.Context  # set only in a batch
     _checkpoint_type: Any  # set only by read_checkpoint
@@ -219,7 +223,9 @@ class Context:
     @property
     def files(self) -> Mapping[str, File]:
         """The input files by name."""
-        return {file.name: read(File, file) for file in self._delivery.spec.files}
+        if not hasattr(self, "_inputs"):
+            self._inputs = {file.name: read(File, file) for file in self._delivery.spec.files}
+        return self._inputs
 
     def open(self, file: str | StoredFile) -> FileReader:
         """Opens an input file by its name, or a `File` that this task or one of its children has attached."""
@@ -402,7 +408,7 @@ class Context:
             self._reporter.checkpoint(self._run, checkpoint)
         else:
             self._output.checkpoint(checkpoint)
-        self._stored_tasks = checkpoint.count
+        self._stored_tasks, self._has_checkpoint = checkpoint.count, True
 
     @explain_queue_option
     def enqueue(

@@ -131,12 +131,12 @@ def of_one_task(error: errors.Error) -> errors.Error:
 
 def with_size_advice(error: errors.Error, tasks: int) -> errors.Error:
     """Names this library's remedy in the error of an enqueue that is too large. It changes the error itself."""
-    advice = ""
-    if error.limit == "limits.message" and tasks > 1:
-        advice = "use client.enqueue_all, which splits any number of tasks"
-    elif error.limit == "limits.message" or "(limits.payload)" in error.message:
-        advice = "in Python, pass large data in files={name: source}"
-    if advice and advice not in error.message:
+    advice = (
+        "use client.enqueue_all, which splits any number of tasks"
+        if tasks > 1
+        else "pass large data in files={name: source}"
+    )
+    if error.limit == "limits.message" and advice not in error.message:
         error.message = f"{error.message}; {advice}"
         error.args = (error.message,)
     return error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import hashlib
 import inspect
@@ -85,6 +86,8 @@ class Download:
                 await self._channel.mode.run(_write_all, writer, data)
             elif inspect.isawaitable(written := writer.write(data)):
                 await written
+            elif isinstance(writer, asyncio.StreamWriter):
+                await writer.drain()
 
     async def replace(self, path: str) -> None:
         temporary = os.path.join(os.path.dirname(path), f".penstock-{secrets.token_hex(8)}.part")
@@ -115,9 +118,13 @@ def _check_destination(destination: Any, is_async: bool) -> None:
     if isinstance(destination, str | os.PathLike):
         if os.path.isdir(destination):
             problem = f"{os.fspath(destination)!r} is a directory; include the name of the file"
+        elif not os.path.isdir(parent := os.path.dirname(destination) or "."):
+            problem = f"the directory {parent!r} does not exist"
     elif isinstance(destination, io.TextIOBase) or not hasattr(destination, "write"):
         problem = f"must be a path or a binary file object, got a {type(destination).__name__}"
-    elif inspect.iscoroutinefunction(destination.write) and not is_async:
+    elif not is_async and (
+        inspect.iscoroutinefunction(destination.write) or isinstance(destination, asyncio.StreamWriter)
+    ):
         problem = "is asynchronous; use AsyncClient or context.adownload"
     if problem:
         raise InvalidArgument(f"destination: {problem}", field="destination")

@@ -51,10 +51,18 @@ class HandlerFiles(Channel):
         with self._holding_outcomes():
             async with Uploads(self) as uploads:
                 file = await uploads.store(self._context.queue, source)
+                await self._await_checkpoint()
                 _require_running(body)
                 request = pb.AttachFileRequest(file=to_message(file), step=body.name if body else "")
                 await self.call("AttachFile", request)
         return file
+
+    async def _await_checkpoint(self) -> None:
+        """A checkpoint keeps the files that the broker has when it arrives, so no later file may overtake it."""
+        if hasattr(self._context, "_has_checkpoint"):
+            reply = Reply()
+            self._context._open_output().flush_checkpoint().add_done_callback(lambda _: reply.resolve(b""))
+            await self.receive(reply)
 
     def _select(self, file: str | StoredFile) -> pb.ReadFileRequest:
         if isinstance(file, str):
@@ -62,7 +70,7 @@ class HandlerFiles(Channel):
             if file not in inputs:
                 names = ", ".join(map(repr, inputs)) or "none"
                 raise MissingFile(f"task {self._context.id} has no input file {file!r}; its inputs: {names:.1000}")
-            file = inputs[file]
+            return pb.ReadFileRequest(task_id=self._context.id, name=file, file_id=inputs[file].file_id)
         return pb.ReadFileRequest(task_id=self._context.id, file_id=to_file(file, "file").file_id)
 
     def _body(self) -> Body | None:

@@ -77,6 +77,9 @@ class AsyncFileReader:
         self._position = position
         return b"".join(chunks)
 
+    def tell(self) -> int:
+        return self._position
+
     async def __aiter__(self) -> AsyncIterator[bytes]:
         while chunk := await self.read(PART_SIZE):
             yield chunk

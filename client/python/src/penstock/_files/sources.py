@@ -53,10 +53,15 @@ def parse_files(files: object) -> list[Source]:
     return [parse_source(name, content, None, "files") for name, content in files.items()]
 
 
-def parse_source(name: object, content: Any, content_type: str | None, option: str) -> Source:
+def check_file_name(name: object, option: str) -> str:
     if not isinstance(name, str) or not _NAME.fullmatch(name) or len(name.encode()) > _NAME_BYTES_MAX:
         rule = "must be 1 to 255 bytes without control characters, / or \\, and neither . nor .."
         raise FileRejected(f"{option}: a file's name {rule}, got {name!r:.80}", field=option)
+    return name
+
+
+def parse_source(name: object, content: Any, content_type: str | None, option: str) -> Source:
+    name = check_file_name(name, option)
     if isinstance(content, Upload):
         content, content_type = content.source, content_type or content.content_type
     field = f"{option}[{name!r}]"

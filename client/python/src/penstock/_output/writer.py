@@ -155,6 +155,14 @@ class Writer:
         self._context._reporter.flush_output(self._context._run, done)
         return flushed
 
+    def flush_checkpoint(self) -> Future[None]:
+        """Also covers a checkpoint that went into a Work frame, because a run's first write sends it again."""
+        with self._lock:
+            self._check()
+            if not self._written_bytes:
+                self._write(_KEEP)  # the checkpoint has the same effect
+        return self.flush()
+
     def drain(self) -> None:
         """Blocks until a flush has finished. Only the loss of the lease cuts it short."""
         while True:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
 import datetime
-import mimetypes
 import secrets
 import threading
 from collections import defaultdict
@@ -13,11 +13,11 @@ from urllib.parse import quote
 
 from google.protobuf.message import Message
 
-from penstock._files.sources import FILES_MAX
-from penstock._payload import BYTES
+from penstock._files.sources import FILES_MAX, check_file_name
 from penstock._proto import file_service_pb2 as pb
 from penstock._proto import task_pb2 as task_pb
 from penstock.errors import FailedPrecondition, InvalidArgument, NotFound
+from penstock.testing._content_types import content_type_of
 
 # The defaults of a broker without configuration.
 _FILE_BYTES_MAX = 256 << 20
@@ -57,10 +57,8 @@ class MemoryFiles:
                 response = self._abort(pb.AbortUploadRequest.FromString(request))
             elif method == "AttachFile":
                 response = self._attach(pb.AttachFileRequest.FromString(request))
-            elif method == "ReadFile":
-                response = self._read(pb.ReadFileRequest.FromString(request), find)
             else:
-                response = self._link(pb.CreateFileLinkRequest.FromString(request), find)
+                response = self._read(pb.ReadFileRequest.FromString(request), find)
         return response.SerializeToString()
 
     def content(self, file: task_pb.TaskFile) -> bytes:
@@ -106,7 +104,7 @@ class MemoryFiles:
             raise InvalidArgument(problem, limit="limits.file")
         data = self._contents.setdefault(file_id, _Content()).data
         data += request.data
-        content_type = request.content_type or mimetypes.guess_type(f"/{request.name}")[0] or BYTES
+        content_type = request.content_type or content_type_of(request.name)
         file = task_pb.TaskFile(
             name=request.name, content_type=content_type, size=len(data), sha256=request.sha256, file_id=file_id
         )
@@ -129,29 +127,42 @@ class MemoryFiles:
         task = find(request.task_id)
         if request.file_id:
             attached = self._attachments.get(task.task_id, ()) if request.fencing_token else ()
-            readable = (*task.files, *task.spec.files, *(each.file for each in attached))
-            if (file := next((each for each in readable if each.file_id == request.file_id), None)) is None:
+            readable = (*task.files, *_inputs(task), *(each.file for each in attached))
+            if not (matches := [each for each in readable if each.file_id == request.file_id]):
                 raise NotFound(f"task {task.task_id} does not have this file; pass it in the option files")
+            file = next((each for each in matches if each.name == request.name), matches[0])
         else:
             file = _by_name(task, request.name, request.input)
         data = self._contents[file.file_id].data[request.offset : request.offset + request.length]
         return pb.ReadFileResponse(file=file, data=bytes(data))
 
-    def _link(self, request: pb.CreateFileLinkRequest, find: FindTask) -> pb.CreateFileLinkResponse:
-        if (task := find(request.task_id)).HasField("end_time"):
-            _by_name(task, request.name, request.input)
-        link = pb.CreateFileLinkResponse(url=f"https://penstock.invalid/{task.task_id}/{quote(request.name, safe='')}")
-        lifetime = request.lifetime.ToTimedelta() or _LINK_LIFETIME
-        link.expire_time.FromDatetime(datetime.datetime.now(datetime.UTC) + lifetime)
-        return link
+
+def create_link(request: pb.CreateFileLinkRequest, find: FindTask, now: datetime.datetime) -> pb.CreateFileLinkResponse:
+    """The URL identifies the file, but no server has it."""
+    task = find(request.task_id)
+    with contextlib.suppress(FailedPrecondition):  # the task may still attach it
+        _by_name(task, request.name, request.input)
+    lifetime = request.lifetime.ToTimedelta() if request.HasField("lifetime") else _LINK_LIFETIME
+    if not datetime.timedelta(seconds=1) <= lifetime <= datetime.timedelta(days=30):
+        raise InvalidArgument(f"lifetime: must be from 1 s to 30 days, got {lifetime}", field="lifetime")
+    query = "?input=true" if request.input else ""
+    link = pb.CreateFileLinkResponse(url=f"https://penstock.invalid/{task.task_id}/{quote(request.name)}{query}")
+    link.expire_time.FromDatetime(now + lifetime)
+    return link
+
+
+def _inputs(task: task_pb.Task) -> Iterable[task_pb.TaskFile]:
+    return task.spec.files if task.state != task_pb.TASK_STATE_COMPLETED or task.spec.keep_input else ()
 
 
 def _by_name(task: task_pb.Task, name: str, input: bool) -> task_pb.TaskFile:
-    files = {file.name: file for file in (*task.spec.files, *(() if input else task.files))}
-    if name in files:
+    files = {file.name: file for file in (*_inputs(task), *(() if input else task.files))}
+    if check_file_name(name, "name") in files:
         return files[name]
     if not input and not task.HasField("end_time"):
         raise FailedPrecondition(
             f"task {task.task_id} is unfinished, and has no input file {name!r}; wait for it first"
         )
+    if any(file.name == name for file in task.spec.files):
+        raise NotFound(f"task {task.task_id} has completed, and retains its input file {name!r} only with keep_input")
     raise NotFound(f"task {task.task_id} has no file {name!r}; its files: {', '.join(files) or 'none'}")

@@ -23,11 +23,13 @@ from penstock._convert import read
 from penstock._current import running
 from penstock._models import TaskInfo
 from penstock._outcome import Outcome
+from penstock._proto import file_service_pb2 as file_pb
 from penstock._proto import task_pb2 as pb
 from penstock._proto import task_service_pb2 as service_pb
 from penstock._registry import Handlers
 from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded, NotFound, TaskDead
+from penstock.testing._files import create_link
 from penstock.testing._steps import NotModeled
 from penstock.testing._store import Store
 
@@ -84,6 +86,9 @@ class Runner:
             return service_pb.EnqueueResponse(result=result).SerializeToString()
         if path == "TaskService/InvalidateCache":
             return service_pb.InvalidateCacheResponse(found=False).SerializeToString()
+        if path == "FileService/CreateFileLink":
+            link = file_pb.CreateFileLinkRequest.FromString(request)
+            return create_link(link, self._store.get, self._store._now()).SerializeToString()
         if path.startswith("FileService/"):
             return self._store.files.call(path.removeprefix("FileService/"), request, self._store.get)
         if path == "TaskService/WaitTasks":

@@ -154,7 +154,7 @@ class Store(MemorySteps):
             return list(self._tasks.values())
 
     def get(self, task_id: str) -> pb.Task:
-        task_id = self._uids.get(task_id, task_id)
+        task_id = self._uids.get(task_id.lower(), task_id)
         if task_id not in self._tasks:
             raise NotFound(f"this TestQueue has no task {task_id!r}")
         return self._tasks[task_id]
