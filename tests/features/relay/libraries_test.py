@@ -52,6 +52,21 @@ class Libraries(RelayCase):
             self.assertEqual((spec["tags"], spec["priority"]), ([uid], 0))
             self.assert_empty()
 
+    def produce_many_in_go(self, database: Database, driver: str, url: str) -> None:
+        count = 1002  # two statements
+        with self.subTest(driver=driver, url=url):
+            environment = os.environ | {"PENSTOCK_ENDPOINT": self.endpoint}
+            command = [str(self.built / "producer"), driver, url, str(count)]
+            uids = subprocess.check_output(command, env=environment, text=True).split()
+            database.await_pending()
+            self.assertEqual(database.errors(), [])
+            specs = self.consume(count)
+            self.assertEqual(
+                [(payload_of(spec), spec["tags"]) for spec in specs], [(b"%d" % i, [uid]) for i, uid in enumerate(uids)]
+            )
+            self.assertEqual([file["name"] for file in specs[-1]["files"]], ["é.txt"])
+            self.assert_empty()
+
     def test_postgres(self) -> None:
         db = self.relayed(Postgres)
         for driver, module in [
@@ -63,12 +78,15 @@ class Libraries(RelayCase):
             self.produce(db, "python", driver, db.url.replace(":", f"+{module}:", 1))
         for language, driver in [("python", "asyncpg"), ("typescript", "pg"), ("go", "pgx"), ("go", "pgx-native")]:
             self.produce(db, language, driver, db.url)
+        for driver in ("pgx", "pgx-native"):
+            self.produce_many_in_go(db, driver, db.url)
 
     def test_pgx_without_prepared_statements(self) -> None:
         """river #629 and #1153."""
         db = self.relayed(Postgres)
         for mode in ("exec", "simple_protocol"):
             self.produce(db, "go", "pgx-native", f"{db.url}?default_query_exec_mode={mode}")
+            self.produce_many_in_go(db, "pgx-native", f"{db.url}?default_query_exec_mode={mode}")
 
     def test_mariadb_through_connections_without_emoji(self) -> None:
         """jobrunr #436."""
@@ -76,7 +94,9 @@ class Libraries(RelayCase):
         for driver in ("dbapi", "session"):
             self.produce(db, "python", driver, db.url.replace(":", "+pymysql:", 1) + "?charset=utf8")
         self.produce(db, "typescript", "mysql2/promise", db.url + "?charset=utf8_general_ci")
-        self.produce(db, "go", "mysql", f"relay:{db.password}@tcp(127.0.0.1:{urlsplit(db.url).port})/shop?charset=utf8")
+        dsn = f"relay:{db.password}@tcp(127.0.0.1:{urlsplit(db.url).port})/shop?charset=utf8"
+        self.produce(db, "go", "mysql", dsn)
+        self.produce_many_in_go(db, "mysql", dsn)
 
     def test_sqlite_and_the_cpp_example(self) -> None:
         db = self.relayed(Sqlite)
