@@ -3,15 +3,16 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import type { TaskFile } from '../src/gen/api';
-import type { Broker } from './support/broker';
+import { Broker } from './support/broker';
 import { checkView, openTab, startBroker, type Tab } from './support/browser';
 
 const queue = 'reports';
 
 async function upload(broker: Broker, name: string, body: Buffer | string, type: string, lease = {}) {
+  const authorization = broker.rootToken ? { Authorization: `Bearer ${broker.rootToken}` } : undefined;
   const response = await fetch(`${broker.url}files?${new URLSearchParams({ queue, name, ...lease }).toString()}`, {
     method: 'POST',
-    headers: { 'Content-Type': type, Connection: 'close' },
+    headers: { 'Content-Type': type, Connection: 'close', ...authorization },
     body: new Uint8Array(Buffer.from(body)),
   });
   assert.equal(response.status, 200);
@@ -51,6 +52,20 @@ test("a task's page lists its input and output files, and downloads each under i
   const click = (region: string) => download(tab, () => tab.link(name, tab.region(region)).click());
   assert.deepEqual(await click('Output files'), [saved, Buffer.from('done')]);
   assert.deepEqual(await click('Input files'), [saved, input]);
+});
+
+test('a signed-in user downloads a file with the session', async (t) => {
+  const broker = new Broker({ rules: ['{who: [ann], queues: ["*"], rights: [read, read-payloads]}'] });
+  t.after(() => broker.close());
+  const token = broker.token('ann');
+  await broker.start();
+  const taskId = await broker.enqueue({ queue, type: 'report' });
+  await complete(broker, 'empty.txt', '', 'text/plain');
+  const tab = await openTab(t, broker.url);
+  tab.allowed.push(`${broker.url}tasks/`);
+  await tab.open(`tasks/${taskId}`);
+  await tab.signIn(token);
+  assert.deepEqual(await download(tab, () => tab.link('empty.txt').click()), ['empty.txt', Buffer.of()]);
 });
 
 test("HTML and SVG files do not run in the dashboard's origin", async (t) => {

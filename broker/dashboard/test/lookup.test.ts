@@ -49,7 +49,7 @@ test('the search box finds a completed task by key or tag, and the task can be d
   await broker.task(other);
 });
 
-test('the search box finds a task by its outbox uid, and by a unique key of the same form', async (t) => {
+test('the search box finds a task by its outbox uid or a unique key of that form, and why a row has none', async (t) => {
   const broker = await startBroker(t);
   const uid = '01900000-0000-7000-8000-000000000001';
   const key = '01900000-0000-7000-8000-000000000002';
@@ -71,6 +71,12 @@ test('the search box finds a task by its outbox uid, and by a unique key of the 
   await tab.page.getByRole('heading', { name: results![0]!.taskId }).waitFor();
   await search(key);
   await tab.see(keyed, tab.region('Tasks with this unique key'));
+  const rejected = '01900000-0000-7000-8000-000000000003';
+  await broker.call('SourceService/RejectRows', { rows: [{ uid: rejected, queue: 'orders', reason: 'bad options' }] });
+  await search(rejected);
+  await tab.page.getByRole('heading', { name: rejected }).waitFor();
+  await tab.link('see why it has no task').click();
+  await tab.see(/bad options/);
 });
 
 test('a superseded task links to the newer one, and offers no redrive', async (t) => {

@@ -17,6 +17,7 @@ import { Content } from '../parts/content';
 import { Loading } from '../parts/loading';
 import { Reasons } from '../parts/reasons';
 import { Ago, When } from '../parts/time';
+import { canBeOutboxUid } from '../search/identifiers';
 import { useNow } from '../state/clock';
 import { useLoad, type Turn } from '../state/load';
 import { href, queueHref, taskHref, tasksHref } from '../state/route';
@@ -294,7 +295,9 @@ export function OneTask({ id }: { id: string }) {
       {story.error?.code === 'not_found' ? (
         <div class="card">
           <Empty title="Task not found">
-            The task may have been deleted, or its retention period may have expired.
+            {canBeOutboxUid(id)
+              ? sentence(story.error.message)
+              : 'The task may have been deleted, or its retention period may have expired.'}
           </Empty>
         </div>
       ) : (

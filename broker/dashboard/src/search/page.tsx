@@ -7,7 +7,7 @@ import { QueueTable } from '../parts/queue_table';
 import { Table } from '../parts/table';
 import { toFilter } from '../rules/filter';
 import { useLongList } from '../state/long_list';
-import { tasksHref, type Params } from '../state/route';
+import { taskHref, tasksHref, type Params } from '../state/route';
 import type { Status } from '../state/status';
 import { taskColumns } from '../task_list/columns';
 import { canBeOutboxUid, canBeTag, canBeUniqueKey } from './identifiers';
@@ -66,8 +66,12 @@ export function SearchResults({ text, status }: { text: string; status: Status }
       <p>
         Unique keys and tags must match exactly. <a href={tasksHref({ search: text })}>Search all fields</a> to find
         partial matches, FIFO keys, groups, errors and payloads.
-        {canBeOutboxUid(text) && ' An outbox uid finds its task once the relay has enqueued the row.'}
       </p>
+      {canBeOutboxUid(text) && (
+        <p>
+          If this is an outbox uid, <a href={taskHref(text)}>see why it has no task</a>.
+        </p>
+      )}
     </>
   );
 }

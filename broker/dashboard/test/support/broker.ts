@@ -48,7 +48,7 @@ export class Broker {
   process!: ChildProcess;
   private endpoint = '';
   private sqsPort: string | undefined;
-  private rootToken = '';
+  rootToken = '';
   readonly accessFile = join(this.folder, 'access.yaml');
   private readonly workers: ChildProcess[] = [];
   private readonly options: string[];
