@@ -12,12 +12,11 @@ import { Feeds, type Told } from './feed';
 import { fileMethods, type FileCalls } from './files/calls';
 import { downloadTo } from './files/destination';
 import { openStored } from './files/download';
-import { needsUpload, refuseFiles, uploadInputs } from './files/inputs';
+import { deferStreamErrors, needsUpload, refuseFiles, refuseUploads, uploadInputs } from './files/inputs';
 import type { FileDestination, FileOptions, OpenedFile, TaskFile } from './files/types';
 import { Uploads } from './files/upload';
 import {
   encodeTaskSpec,
-  fileServiceCreateFileLink,
   outputServiceCreateStreamLink,
   outputServiceStreamOutput,
   taskServiceCancelTask,
@@ -362,24 +361,34 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   async enqueueAllIn(tx: Transaction, tasks: Items<unknown>, options: OutboxOptions = {}): Promise<string[]> {
     const insert = inserterFor(tx, options);
     checkIterable(tasks);
-    const all: NewTask[] = [];
-    for await (const task of tasks) all.push(task as NewTask);
-    if (all.length === 0) return [];
-    const uids = all.map(newUid);
-    await enqueueThrough(this.middleware, all, async (final) => {
-      const specs = mapTasks(final, (task) => uploadableSpecOf(task, this.codecs));
-      const span = traceSend(final[0]!.queue, final[0]!.type, final.length);
-      try {
-        for (const spec of specs) span?.inject(spec);
-        const results = await this.insertSpecs(specs, uids, insert);
-        span?.end(undefined);
-        return specs.map((spec, index) => this.enqueued(results?.[index] ?? notEnqueued, spec));
-      } catch (error) {
-        span?.end(error);
-        throw error;
+    if (Array.isArray(tasks)) deferStreamErrors(tasks);
+    const uids: string[] = [];
+    const specs = new Map<string, TaskSpecInit>();
+    const uploads: Uploads[] = [];
+    // The iterator may reuse a path or close a stream once it continues, so each task is read before the next is taken.
+    const take = async (uid: string, task: NewTask): Promise<EnqueuedTask[]> => {
+      const spec = withOwnPayload(uploadableSpecOf(task, this.codecs));
+      if (needsUpload(spec)) uploads.push(await this.upload([spec], undefined, outboxKeepFor));
+      specs.set(uid, spec);
+      return [this.enqueued(notEnqueued)];
+    };
+    try {
+      for await (const task of tasks as Items<NewTask>) {
+        const uid = newUid();
+        try {
+          checkIsTask(task);
+          await enqueueThrough(this.middleware, [task], ([final]) => take(uid, final!));
+        } catch (error) {
+          throw inTask(uids.length, error);
+        }
+        uids.push(uid);
       }
-    });
-    return uids;
+      if (specs.size > 0) await this.insertTraced([...specs.values()], [...specs.keys()], insert);
+      return uids;
+    } catch (error) {
+      await Promise.all(uploads.map((each) => each.abort()));
+      throw error;
+    }
   }
 
   /**
@@ -433,13 +442,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     // Middleware and the option itself affect the key. The TTL does not.
     await enqueueThrough(this.middleware, [{ ...task, cache: { ttl: 1, ...task.cache } }], async ([final]) => {
       const spec = uploadableSpecOf(final!, this.codecs);
-      // The key includes the checksums of the files, and the content types that the broker gives them.
-      const uploads = needsUpload(spec) ? await this.upload([spec], options) : undefined;
-      try {
-        found = await this.invalidate({ queue: final!.queue, task: spec }, options);
-      } finally {
-        await uploads?.abort();
-      }
+      refuseUploads(spec);
+      found = await this.invalidate({ queue: final!.queue, task: spec }, options);
       return [this.enqueued(notEnqueued)];
     });
     return found;
@@ -595,10 +599,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Opens the task's output file with this name, or else its input file. It does not wait for the task. */
   async openFile(target: TaskTarget, name: string, options: FileOptions = {}): Promise<OpenedFile> {
     checkOptions(options, fileOptions);
-    const { input, timeout, signal = new AbortController().signal } = options;
-    const selector = selectorOf(target);
-    const taskId = 'taskId' in selector ? selector.taskId : (await this.get(selector, { timeout, signal })).id;
-    return openStored(this.fileCalls(options), { taskId, name, input }, signal);
+    const { input, signal = new AbortController().signal } = options;
+    return openStored(this.fileCalls(options), { taskId: await this.idOf(target, options), name, input }, signal);
   }
 
   /** Writes the file that `openFile` would open to a path or a stream. */
@@ -609,8 +611,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     options: FileOptions = {},
   ): Promise<TaskFile> {
     checkOptions(options, fileOptions);
-    const { signal = new AbortController().signal } = options;
-    return downloadTo(destination, () => this.openFile(target, name, options), signal);
+    return downloadTo(destination, (signal) => this.openFile(target, name, { ...options, signal }), options.signal);
   }
 
   /** A signed URL that downloads one file without a token. The task may be unfinished. Default lifetime: 24 h. */
@@ -619,9 +620,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     name: string,
     options: FileOptions & { lifetime?: Span } = {},
   ): Promise<ResultLink> {
-    const { taskId, settings } = await this.resolveTarget(target, options, { ...fileOptions, lifetime: true });
-    const request = { taskId, name, input: options.input, lifetime: options.lifetime };
-    const { url, expireTime } = await this.calls.ask(fileServiceCreateFileLink, request, settings);
+    checkOptions(options, { ...fileOptions, lifetime: true });
+    const { input, lifetime, signal = new AbortController().signal } = options;
+    const request = { taskId: await this.idOf(target, options), name, input, lifetime };
+    const { url, expireTime } = await this.fileCalls(options)('link', request, signal);
     return { url, expireTime: expireTime! };
   }
 
@@ -837,6 +839,12 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return { taskId: id, settings: remaining() };
   }
 
+  /** For calls whose timeout limits each request. */
+  private async idOf(target: TaskTarget, { timeout, signal }: CallSettings): Promise<string> {
+    const selector = selectorOf(target);
+    return 'taskId' in selector ? selector.taskId : (await this.get(selector, { timeout, signal })).id;
+  }
+
   private timeoutOf(options: CallSettings | undefined): number {
     return options?.timeout === undefined ? this.timeout : toMillis(options.timeout, 'timeout');
   }
@@ -884,6 +892,22 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const uploads = new Uploads(this.fileCalls(options), options?.signal);
     await uploadInputs(uploads, specs, keepFor);
     return uploads;
+  }
+
+  private async insertTraced(
+    specs: readonly TaskSpecInit[],
+    uids: readonly string[],
+    insert: (rows: readonly OutboxRow[]) => Promise<void>,
+  ): Promise<void> {
+    const span = traceSend(specs[0]!.queue!, specs[0]!.type ?? specs[0]!.workflow?.name ?? '', specs.length);
+    try {
+      for (const spec of specs) span?.inject(spec);
+      await this.insertSpecs(specs, uids, insert);
+      span?.end(undefined);
+    } catch (error) {
+      span?.end(error);
+      throw error;
+    }
   }
 
   private async insertSpecs(

@@ -8,6 +8,7 @@
 // such a rejection, each queue of the frame gets a lane: frames of its own, which are sent one at a time.
 import { invalidField, PenstockError, type ErrorCode } from './errors';
 import { decodeEnqueueStreamRequest, type EnqueueResult, type EnqueueStreamResponse } from './gen/messages';
+import { lacksRoom } from './many/outcome';
 import type { OfQueues } from './placement';
 import { backoff, RetryBudget, type Bounds } from './rpc/pause';
 import { OutdatedBroker } from './rpc/protocol';
@@ -33,7 +34,7 @@ export type Routing = readonly {
   queue?: string | undefined;
   key?: string | undefined;
   uniqueKey?: { key?: string | undefined } | undefined;
-}[];
+}[] & { divisible?: boolean };
 
 interface Lane {
   /** The unsent frame that takes further calls. */
@@ -56,6 +57,8 @@ export interface Call {
   done: Done | undefined;
   /** Its bytes count no longer. They may stay in the frame, whose number stands for all of its tasks. */
   settled: boolean;
+  /** Its caller sends fewer tasks instead of waiting until a queue has room for all. */
+  divisible?: boolean;
 }
 
 export interface Frame {
@@ -78,6 +81,8 @@ export interface Frame {
   inDoubt: boolean;
   /** At least once. */
   sent: boolean;
+  /** A call has failed while its tasks are still in the frame. */
+  hasFailedCall: boolean;
   lane: Lane | undefined;
   /** The numbers of earlier frames with one of its FIFO keys. */
   after: Set<number> | undefined;
@@ -154,6 +159,7 @@ export class EnqueueFrames {
     }
     const queues = queue === undefined ? routing.map((task) => task.queue) : undefined;
     const call: Call = { queue, queues, keys, tasks, start, end: writer.pos, deadline, done, settled: false };
+    if (routing.divisible) call.divisible = true;
     this.bytes += call.end - call.start;
     this.budget.onCall();
     if (this.lanes.size > 0 || this.overflows(frame, writer.pos, tasks)) {
@@ -189,8 +195,8 @@ export class EnqueueFrames {
       frame = this.waiting.pop()!;
     }
     frame.sent = true;
-    if (frame.lane !== undefined && frame.firstSent === Infinity && !frame.inDoubt) {
-      // Calls that have failed with the quota's error must not be stored.
+    if ((frame.lane !== undefined || frame.hasFailedCall) && frame.firstSent === Infinity && !frame.inDoubt) {
+      // Calls that were told that nothing is stored must not be sent.
       for (const [bytes, call] of this.unpack(frame)) this.append(bytes, call, frame);
       if (frame.calls.length === 0) return this.next(now);
       this.finish(frame);
@@ -313,15 +319,18 @@ export class EnqueueFrames {
       if (!frame.sent && !this.options.failFast) frame.refusal = frame.lane?.refusal;
       const refused = sent ? undefined : frame.refusal;
       if (now < frame.due && !tooOld && refused === undefined) return false;
-      const maybeStored = frame.firstSent !== Infinity;
+      // A frame in doubt is sent again with all of its calls.
+      const maybeStored = frame.firstSent !== Infinity || (frame.inDoubt && frame.calls.length > 1);
+      const partMayFit = !maybeStored && !frame.inDoubt && refused !== undefined && lacksRoom(refused);
       frame.due = Infinity;
       for (const call of frame.calls) {
         if (call.done === undefined) continue;
         const inVain = refused !== undefined && (this.options.failFast || call.deadline <= frame.notBefore);
-        if (call.deadline > now && !inVain && !tooOld) {
+        if (call.deadline > now && !inVain && !tooOld && !(partMayFit && call.divisible)) {
           frame.due = Math.min(frame.due, call.deadline);
           continue;
         }
+        frame.hasFailedCall = true;
         const text = refused?.message ?? why?.message ?? 'timed out waiting for the broker';
         if (refused !== undefined && (this.options.failFast || !maybeStored)) this.settle(call, refused);
         else if (maybeStored) this.settle(call, unknown('DEADLINE_EXCEEDED', text));
@@ -398,6 +407,7 @@ export class EnqueueFrames {
       refusals: 0,
       inDoubt: false,
       sent: false,
+      hasFailedCall: false,
       lane: undefined,
       after: undefined,
     };

@@ -1,11 +1,13 @@
 import type { EnqueuedTask } from './client';
 import { withNumericCost } from './costs/check';
 import { invalidField, shown } from './errors';
+import { deferStreamErrors } from './files/inputs';
 import type { NewTask } from './task_types';
 
 /**
  * Wraps every call that takes a task. It passes the tasks, or changed copies, to `next` and returns that result. A task
- * that was spooled, or passed to `enqueueIn` or `invalidateCache`, has an empty `id` there. So does any task in a worker.
+ * that was spooled, or passed to `enqueueIn`, `enqueueAllIn` or `invalidateCache`, has an empty `id` there. So does any
+ * task in a worker.
  */
 export type EnqueueMiddleware = (
   tasks: readonly Readonly<NewTask>[],
@@ -18,7 +20,9 @@ export function enqueueThrough(
   tasks: readonly NewTask[],
   send: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,
 ): Promise<EnqueuedTask[]> {
-  return enter(middleware, middleware.length === 0 ? tasks : tasks.map(withNumericCost), send);
+  if (middleware.length === 0) return enter(middleware, tasks, send);
+  deferStreamErrors(tasks);
+  return enter(middleware, tasks.map(withNumericCost), send);
 }
 
 async function enter(

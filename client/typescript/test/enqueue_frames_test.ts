@@ -213,6 +213,22 @@ test('calls fail when their time is up, and say whether they may have been store
   assert.equal(stream.frames.bytes, 0);
 });
 
+test('a call that has failed as not stored leaves the frame that it shares', () => {
+  const stream = new Stream();
+  stream.add('refused', { deadline: 100 });
+  stream.add('patient');
+  stream.sent();
+  stream.answer(1, { errorCode: 8, errorMessage: 'full', retryDelay: 500 });
+  stream.add('unsent', { deadline: 100 });
+  stream.add('later');
+  stream.frames.onTime(150, cut);
+  assert.deepEqual(stream.settled, [
+    'refused: RESOURCE_EXHAUSTED full',
+    'unsent: DEADLINE_EXCEEDED the connection broke; nothing was sent',
+  ]);
+  assert.deepEqual(stream.sent(1000), ['1: patient', '2: later']);
+});
+
 test('with fail-fast a cut fails what was under way', () => {
   const stream = new Stream({ failFast: true });
   stream.add('a');

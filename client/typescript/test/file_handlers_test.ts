@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Worker, type Handler, type Task, type TaskOptions } from '../src/index';
@@ -70,6 +72,16 @@ test('an attach that is not awaited is stored before the outcome, or fails the t
   assert.equal((await runOne((_, task) => task.attach('..', late()).catch(() => 1))).task.state, 'completed');
 });
 
+test('a failed attach passes its error to the writer of its stream', async () => {
+  const [node, web] = [new PassThrough(), new TransformStream()];
+  const task = fakeTask();
+  void task.attach('2027/rows.csv', node);
+  await assert.rejects(pipeline([patterned(1 << 20)], node), /a file's name/);
+  void task.attach('rows.csv', { source: web.readable });
+  task.cancel();
+  await assert.rejects(web.writable.getWriter().closed, { name: 'TaskCancelled' });
+});
+
 test('a follow-up task takes stored files only', async () => {
   const task = fakeTask({ files });
   assert.throws(() => task.enqueue('q', 'next', 1, { files }), /task\.attach/);
@@ -105,4 +117,27 @@ test('each task of a batch has its own files', async () => {
   );
   await queue.runUntilIdle();
   assert.deepEqual(await Promise.all(tasks.map((task) => textOf(task.openFile('out')))), ['a', 'b']);
+});
+
+test('inputs that share their content are opened under their own names', async () => {
+  const worker = new Worker({ queues: ['q'] })
+    .handle('t', (_, task) =>
+      task.enqueue('q', 'next', 1, { files: { a: task.files['in.csv']!, b: task.files['in.csv']! } }),
+    )
+    .handle('next', async (_, task) => assert.equal((await task.open('b')).file.name, 'b'));
+  await new TestQueue({ worker, inline: true }).client.enqueue('q', 't', 1, { files });
+});
+
+test('a test queue links the files that a broker would link, also by a uid in any spelling', async () => {
+  const worker = new Worker({ queues: ['q'] }).handle('t', (_, task) => task.attach('out #1', Buffer.from('done')));
+  const queue = new TestQueue({ worker });
+  const uid = await queue.client.enqueueIn(() => undefined, { queue: 'q', type: 't' });
+  const spelled = uid.toUpperCase().replaceAll('-', '');
+  const { url, expireTime } = await queue.client.fileLink(spelled, 'out #1', { lifetime: '2d' });
+  assert.equal(url, `https://penstock.invalid/${(await queue.client.get(spelled)).id}/out%20%231`);
+  assert.ok(+expireTime > Date.now() + 86_400_000);
+  await queue.runUntilIdle();
+  assert.equal(await textOf(queue.client.openFile(spelled, 'out #1')), 'done');
+  await assert.rejects(queue.client.fileLink(uid, 'other'), { code: 'NOT_FOUND', message: /out #1/ });
+  await assert.rejects(queue.client.fileLink('none', 'out #1'), { code: 'NOT_FOUND' });
 });

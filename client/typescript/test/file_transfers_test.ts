@@ -1,6 +1,7 @@
 // Uploads and downloads, against an in-memory store whose responses the tests can delay or corrupt.
 import assert from 'node:assert/strict';
-import { createReadStream, openAsBlob, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createReadStream, createWriteStream, openAsBlob, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { lstat, stat, symlink, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PassThrough, Readable, Writable } from 'node:stream';
 import { test } from 'node:test';
@@ -8,7 +9,7 @@ import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { FileCalls } from '../src/files/calls';
 import type { ReadFileResponse, UploadFileRequestInit } from '../src/gen/messages';
-import { defineTask, PenstockError, Workflow, type Client, type FileSource } from '../src/index';
+import { defineTask, PenstockError, Workflow, type Client, type FileSource, type NewTask } from '../src/index';
 import { TestQueue } from '../src/testing';
 import { bytesOf, patterned, temporaryDirectory } from './files_setup';
 import { forever, latch } from './worker_setup';
@@ -170,6 +171,99 @@ test('a stream that has failed or was read is not stored as an empty file', asyn
   await assert.rejects(client.enqueue('q', 't', 1, { files: { a: Readable.from([1]) } }), /must yield Uint8Arrays/);
 });
 
+test('a stream that fails while middleware or an earlier task runs fails the call, and not the process', async () => {
+  const calls: ((client: Client, tasks: NewTask[]) => Promise<unknown>)[] = [
+    (client, tasks) => client.enqueueAll(tasks),
+    (client, tasks) => client.enqueueAllIn(() => undefined, tasks),
+    (client, tasks) => client.use((all, next) => setImmediate(all).then(next)).enqueueMany(tasks),
+  ];
+  for (const call of calls) {
+    const { client } = setUp((_, __, send) => setImmediate().then(send));
+    const sources = [Buffer.of(1), { source: new PassThrough().destroy(new Error('early')) }];
+    const tasks = sources.map((a) => ({ queue: 'q', type: 't', files: { a } }));
+    await assert.rejects(call(client, tasks), /early/);
+  }
+});
+
+test('small files are uploaded 8 at a time, and all are deleted if one fails', async () => {
+  let [inFlight, most] = [0, 0];
+  const { client, log } = setUp(async (_, { name }, send) => {
+    if (name === 'bad') throw new PenstockError('RESOURCE_EXHAUSTED', 'the disk is full');
+    most = Math.max(most, ++inFlight);
+    await setImmediate();
+    return send().finally(() => inFlight--);
+  });
+  const small = Array.from({ length: 20 }, (_, at) => [String(at), Buffer.of(at)] as const);
+  const task = await client.enqueue('q', 't', 1, { files: Object.fromEntries(small) });
+  assert.deepEqual([most, await bytesOf(task.openFile('19'))], [8, Buffer.of(19)]);
+  log.length = 0;
+  const files = { a: Buffer.of(1), bad: Buffer.of(2), c: Buffer.of(3) };
+  await assert.rejects(client.enqueue('q', 't', 1, { files }), /disk is full/);
+  assert.deepEqual(log, ['upload', 'upload', 'upload', 'abort', 'abort']);
+});
+
+test('a flowing stream is refused, because its start may be lost', async () => {
+  const { client } = setUp();
+  const observed = new PassThrough().on('data', () => undefined);
+  async function* first(): AsyncIterable<string> {
+    observed.write('lost');
+    await setImmediate();
+    observed.end('rest');
+    observed.pause();
+    yield 'a';
+  }
+  observed.once('data', () => observed.pause());
+  await assert.rejects(client.enqueue('q', 't', 1, { files: { first: first(), observed } }), /'data' listener/);
+});
+
+test('a path whose size changes during its upload is refused', async (t) => {
+  const path = join(temporaryDirectory(t), 'changing');
+  for (const size of [100_000, large.length + 1]) {
+    writeFileSync(path, large);
+    const { client, log } = setUp((_, __, send) => truncate(path, size).then(send));
+    const expected = { code: 'FAILED_PRECONDITION', message: /changed while it was read/ };
+    await assert.rejects(client.enqueue('q', 't', 1, { files: { path } }), expected);
+    assert.equal(log.at(-1), 'abort');
+  }
+});
+
+test('a failed upload runs the finally block of its generator', async () => {
+  const { client } = setUp(() => Promise.reject(new PenstockError('RESOURCE_EXHAUSTED', 'the disk is full')));
+  let closed = false;
+  async function* rows(): AsyncIterable<Uint8Array> {
+    try {
+      yield large;
+    } finally {
+      closed = true;
+    }
+  }
+  await assert.rejects(client.enqueue('q', 't', 1, { files: { a: rows() } }), /disk is full/);
+  await setImmediate();
+  assert.ok(closed);
+});
+
+test('enqueueAllIn reads the files of each task before it takes the next', async (t) => {
+  const { client, queue, log } = setUp();
+  const path = join(temporaryDirectory(t), 'reused');
+  function* tasks(priority: number): Iterable<NewTask> {
+    for (const text of ['a', 'b']) {
+      writeFileSync(path, text);
+      yield { queue: 'q', type: 't', files: { path } };
+    }
+    yield { queue: 'q', type: 't', priority };
+  }
+  await assert.rejects(
+    client.enqueueAllIn(() => undefined, tasks(10)),
+    { field: 'tasks[2].priority' },
+  );
+  assert.deepEqual([log, queue.enqueued()], [['upload', 'upload', 'abort', 'abort'], []]);
+  await client.enqueueAllIn(() => undefined, tasks(1));
+  assert.deepEqual(
+    queue.enqueued().map(({ files }) => files!['path']?.data.toString()),
+    ['a', 'b', undefined],
+  );
+});
+
 test('middleware runs before the upload, and the payload is copied', async () => {
   const { client, queue } = setUp((_, request, send) => (assert.equal(request.queue, 'other'), send()));
   client.use((tasks, next) => next(tasks.map((task) => ({ ...task, queue: 'other', files: { a: Buffer.of(7) } }))));
@@ -196,6 +290,26 @@ test('a download writes to a path or a stream, which stays open', async (t) => {
   assert.deepEqual([node.writable, node.eventNames(), web.locked], [true, [], false]);
   const failing = new Writable({ write: (_, __, done) => done(new Error('broken pipe')) });
   await assert.rejects(task.download('a', failing), /broken pipe/);
+});
+
+test('a download follows a symbolic link, keeps the permissions, and names a missing directory', async (t) => {
+  const task = await setUp().client.enqueue('q', 't', 1, { files: { a: Buffer.from('new') } });
+  const directory = temporaryDirectory(t);
+  const [link, target] = [join(directory, 'link'), join(directory, 'target')];
+  writeFileSync(target, 'old', { mode: 0o600 });
+  await symlink(target, link);
+  await task.download('a', link);
+  assert.ok((await lstat(link)).isSymbolicLink());
+  assert.deepEqual([readFileSync(target, 'utf8'), (await stat(target)).mode & 0o777], ['new', 0o600]);
+  await assert.rejects(task.download('a', join(directory, 'none', 'out')), /directory '.*none' does not exist/);
+});
+
+test('a destination that fails before the first response fails the download, and not the process', async (t) => {
+  const closed = latch();
+  const { client } = setUp((method, _, send) => (method === 'read' ? closed.then(send) : send()));
+  const task = await client.enqueue('q', 't', 1, { files: { a: large } });
+  const destination = createWriteStream(join(temporaryDirectory(t), 'none', 'out')).on('close', closed.open);
+  await assert.rejects(task.download('a', destination), { code: 'ENOENT' });
 });
 
 for (const [problem, corrupt] of Object.entries({

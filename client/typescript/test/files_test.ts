@@ -4,11 +4,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Client, Workflow, type OutboxRow } from '../src/index';
+import { TestQueue } from '../src/testing';
 import { byExtension } from '../src/testing/content_types';
 import { bytesOf, patterned, temporaryDirectory, textOf } from './files_setup';
 import { broker, client, makeWorker, noBackoff, useBroker } from './worker_setup';
 
-useBroker('--limits.file=4MiB');
+useBroker('--limits.file=4MiB', '--web.address=127.0.0.1:0');
 
 const files = { in: Buffer.from('input') };
 
@@ -76,7 +77,22 @@ test('the steps of a graph get files from its input and from each other', async 
   assert.deepEqual(await (await client.enqueueWorkflow(flow, { files })).result(), ['in', 'middle']);
 });
 
-test('fetch and invalidateCache find a cached result by the content of its files', async (t) => {
+test('a link downloads an output or an input, for as long as was asked for', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  const name = 'März #1.txt';
+  await client.enqueue(queue, 't', 1, { files: { [name]: Buffer.from('input') }, keepInput: true, uniqueKey: 'k' });
+  const target = { queue, uniqueKey: 'k' };
+  const output = await client.fileLink(target, name);
+  const input = await client.fileLink(target, name, { input: true, lifetime: '1h' });
+  worker.handle('t', (_, task) => task.attach(name, Buffer.from('output'))).start();
+  await client.result(target);
+  const download = async ({ url }: { url: string }): Promise<string> => (await fetch(url)).text();
+  assert.deepEqual([await download(output), await download(input)], ['output', 'input']);
+  assert.ok(+output.expireTime - +input.expireTime > 22 * 3_600_000);
+  await assert.rejects(client.fileLink(target, 'other'), { code: 'NOT_FOUND' });
+});
+
+test('fetch finds a cached result by the content of its files, and invalidateCache by their TaskFiles', async (t) => {
   const { worker, queue } = makeWorker(t);
   let runs = 0;
   worker.handle('t', () => ++runs).start();
@@ -88,8 +104,13 @@ test('fetch and invalidateCache find a cached result by the content of its files
     [other, 2],
   ] as const)
     assert.equal((await client.fetch(each)).value, value);
-  assert.equal(await client.invalidateCache(task), true);
-  assert.equal((await client.fetch(task)).value, 3);
+  await assert.rejects(client.invalidateCache(task), { field: 'files.a.csv', message: /cache\.key/ });
+  const key = (await client.enqueue(task.queue, 't', undefined, { cache: task.cache, files: task.files })).cache!.key;
+  assert.equal(await client.invalidateCache({ queue, key }), true);
+  const { taskId, value } = await client.fetch({ ...task, keepInput: true });
+  const { inputFiles } = await client.get(taskId, { includePayload: true });
+  assert.equal(await client.invalidateCache({ ...task, files: inputFiles }), true);
+  assert.deepEqual([value, (await client.fetch(task)).value], [3, 4]);
 });
 
 test('an outbox row refers to uploads that wait for days', async () => {
@@ -116,9 +137,12 @@ test('a task with files is not spooled', async (t) => {
   }
 });
 
-test("the test helpers have the broker's content types", async () => {
-  const names = [...byExtension.keys()].map((extension) => `a${extension}`);
+test("the test helpers have the broker's names and content types", async () => {
+  const names = [...[...byExtension.keys()].map((extension) => `a${extension}`), '.json', 'A.PDF', 'csv', 'Ã\x9c'];
   const empty = Object.fromEntries(names.map((name) => [name, Buffer.of()]));
-  const task = await client.get(await client.enqueue('types', 't', 1, { files: empty }), { includePayload: true });
-  assert.deepEqual(new Map(task.inputFiles!.map((file) => [file.name.slice(1), file.content_type])), byExtension);
+  const typesIn = async (each: Client): Promise<Map<string, string>> => {
+    const task = await each.get(await each.enqueue('types', 't', 1, { files: empty }), { includePayload: true });
+    return new Map(task.inputFiles!.map((file) => [file.name, file.content_type]));
+  };
+  assert.deepEqual(await typesIn(new TestQueue().client), await typesIn(client));
 });

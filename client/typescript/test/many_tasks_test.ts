@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineTask, PartialEnqueueError, PenstockError, Worker, type NewTask } from '../src/index';
 import { fakeTask, TestQueue } from '../src/testing';
-import { client, makeWorker, useBroker } from './worker_setup';
+import { client, forever, makeWorker, until, useBroker } from './worker_setup';
 
 useBroker('--limits.message=128KiB', '--limits.payload=32KiB', '--limits.result=32KiB', '--limits.checkpoint=32KiB');
 
@@ -84,6 +84,28 @@ for (const withMiddleware of [false, true]) {
   });
 }
 
+test('enqueueAll waits for a broker that is overloaded only once', async () => {
+  const queue = new TestQueue();
+  const requests: number[] = [];
+  observeRequests(queue, (tasks) => {
+    requests.push(tasks);
+    throw new PenstockError('RESOURCE_EXHAUSTED', 'overloaded', { limit: 'limits.mailbox', retryAfter: 100 });
+  });
+  const error = await failureOf(queue.client.enqueueAll(numbered(8)));
+  assert.deepEqual([requests, error.limit, error.unknown], [[8], 'limits.mailbox', 0]);
+});
+
+test('a signal ends enqueueAll while its iterator has stalled', async () => {
+  const stop = new AbortController();
+  async function* stalls(): AsyncIterable<NewTask> {
+    yield* numbered(1000);
+    stop.abort();
+    await forever();
+  }
+  const error = await failureOf(new TestQueue().client.enqueueAll(stalls(), { signal: stop.signal }));
+  assert.deepEqual([error.code, error.stored.length, error.unknown], ['CANCELLED', 1000, 0]);
+});
+
 test('middleware that retries stores no task twice', async () => {
   const queue = new TestQueue();
   queue.client.use((tasks, next) => next(tasks).catch(() => next(tasks.map((task) => ({ ...task, priority: 1 })))));
@@ -119,6 +141,16 @@ test("enqueueAll adapts to the broker's message limit, which enqueueMany names i
   await assert.rejects(client.enqueueMany(numbered(10_001)), /enqueueAll/);
   const ids = (await client.enqueueAll(tasks)).map(({ id }) => id);
   assert.deepEqual([ids, (await client.queues.get('small')).stats?.enqueuedTotal], [ids.toSorted(), 20]);
+});
+
+test('enqueueAll fills a queue at once, and waits for room only with the task that does not fit', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  await client.queues.create(queue, { maxWaiting: 10 });
+  await client.enqueueAll(numbered(3, queue));
+  const enqueued = client.enqueueAll(numbered(10, queue), { timeout: '1h' });
+  await until(async () => (await client.queues.get(queue)).stats?.enqueuedTotal === 10);
+  worker.handle('t', () => undefined).start();
+  assert.equal((await enqueued).length, 10);
 });
 
 test('waitAll returns more results than one request can name', async (t) => {

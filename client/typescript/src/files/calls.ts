@@ -8,6 +8,7 @@ interface Messages {
   abort: [api.AbortUploadRequestInit, api.AbortUploadResponse];
   attach: [api.AttachFileRequestInit, api.AttachFileResponse];
   read: [api.ReadFileRequestInit, api.ReadFileResponse];
+  link: [api.CreateFileLinkRequestInit, api.CreateFileLinkResponse];
 }
 
 export type FileMethod = keyof Messages;
@@ -26,6 +27,7 @@ export const fileMethods: { [Name in FileMethod]: Method<FileRequest<Name>, File
   abort: api.fileServiceAbortUpload,
   attach: api.fileServiceAttachFile,
   read: api.fileServiceReadFile,
+  link: api.fileServiceCreateFileLink,
 };
 
 /** How long a failed call tries to delete its uploads. */

@@ -4,7 +4,8 @@ import type * as api from '../gen/messages';
 import { isRecord } from '../options';
 import type { TaskFile } from './types';
 
-const validName = /^(?!\.\.?$)[^\p{Cc}\p{Surrogate}/\\]+$/u;
+/** Like the broker, it forbids only the control characters of ASCII. */
+const validName = /^(?!\.\.?$)(?:[^\p{Cc}\p{Surrogate}/\\]|[\x80-\x9f]){1,255}$/u;
 
 export function checkFileName(name: unknown, field: string): asserts name is string {
   if (typeof name === 'string' && validName.test(name) && Buffer.byteLength(name) <= 255) return;

@@ -4,11 +4,19 @@ import { checkNotExiting, setPending } from '../exit_warning';
 import type { TaskSpecInit } from '../gen/messages';
 import { isRecord } from '../options';
 import { asStoredFile, checkFileName } from './handle';
-import { toDraft, type DraftFile } from './source';
+import { deferError, toDraft, type DraftFile } from './source';
 import type { InputFiles } from './types';
-import type { Uploads } from './upload';
+import { firstPartBytes, partsInFlight, type Uploads } from './upload';
 
 export const filesMax = 1000;
+
+/** A file to upload for the task at `index`. */
+interface Input {
+  draft: DraftFile;
+  queue: string | undefined;
+  index: number;
+  size?: number | undefined;
+}
 
 /** Only a client's calls can upload. Anywhere else, the files must already be stored. */
 export function toDrafts(files: InputFiles, mayUpload: boolean): DraftFile[] {
@@ -34,10 +42,24 @@ export function entriesOf(files: unknown): [string, unknown][] {
   throw invalidField('files', `${expected}, got ${shown(files)}`);
 }
 
+/** For tasks that wait before their files are read. */
+export function deferStreamErrors(tasks: readonly unknown[]): void {
+  for (const task of tasks as readonly ({ files?: unknown } | undefined)[])
+    if (task?.files !== undefined && isRecord(task.files)) Object.values(task.files).forEach(deferError);
+}
+
 /** `problem` says where files are not allowed, and what to do. A spec that was read from the broker has an empty list. */
 export function refuseFiles(options: object, problem: string): void {
   const { files } = options as { files?: unknown };
   if (files !== undefined && !(Array.isArray(files) && files.length === 0)) throw invalidField('files', problem);
+}
+
+/** The cache key includes the checksums of the files, which only an upload would give. */
+export function refuseUploads({ files = [] }: TaskSpecInit): void {
+  const draft = (files as DraftFile[]).find(({ content }) => content !== undefined);
+  if (draft === undefined) return;
+  const remedy = "or invalidate { queue, key } with the enqueued task's cache.key";
+  throw invalidField(`files.${draft.name}`, `must be a TaskFile here; pass one of the task's inputFiles, ${remedy}`);
 }
 
 export function needsUpload({ files }: TaskSpecInit): boolean {
@@ -47,26 +69,39 @@ export function needsUpload({ files }: TaskSpecInit): boolean {
 /** Replaces the drafts in `specs` with stored files. If it rejects, it has deleted its uploads. */
 export async function uploadInputs(uploads: Uploads, specs: readonly TaskSpecInit[], keepFor?: number): Promise<void> {
   checkNotExiting();
-  const forEachDraft = async (visit: (draft: DraftFile, queue: string | undefined) => Promise<void>): Promise<void> => {
-    for (const [index, { files = [], queue }] of specs.entries()) {
-      try {
-        for (const draft of files as DraftFile[]) if (draft.content !== undefined) await visit(draft, queue);
-      } catch (error) {
-        throw specs.length === 1 ? error : inTask(index, error);
-      }
-    }
+  const inputs = specs.flatMap(({ files = [], queue }, index): Input[] =>
+    (files as DraftFile[]).filter(({ content }) => content !== undefined).map((draft) => ({ draft, queue, index })),
+  );
+  const nameTask = ({ index }: Input, error: unknown): never => {
+    throw specs.length === 1 ? error : inTask(index, error);
   };
-  const sizes = new Map<DraftFile, number | undefined>();
+  const upload = async ({ draft, size, queue }: Input): Promise<void> => {
+    Object.assign(draft, await uploads.upload(draft, size, { queue, keepFor }), { content: undefined });
+  };
   setPending(uploads, true);
   try {
-    await forEachDraft(async (draft) => void sizes.set(draft, await draft.content!.inspect()));
-    await forEachDraft(async (draft, queue) => {
-      Object.assign(draft, await uploads.upload(draft, sizes.get(draft), { queue, keepFor }), { content: undefined });
-    });
+    for (const input of inputs)
+      input.size = await input.draft.content!.inspect().catch((error: unknown) => nameTask(input, error));
+    for (const group of concurrentGroups(inputs)) {
+      const outcomes = await Promise.allSettled(group.map(upload));
+      for (const [at, outcome] of outcomes.entries())
+        if (outcome.status === 'rejected') nameTask(group[at]!, outcome.reason);
+    }
   } catch (error) {
     await uploads.abort();
     throw error;
   } finally {
     setPending(uploads, false);
+  }
+}
+
+/** Only files of one request overlap, which bounds the memory and reads streams in order. */
+function* concurrentGroups(inputs: readonly Input[]): Iterable<Input[]> {
+  for (let first = 0; first < inputs.length;) {
+    const next = inputs.slice(first, first + partsInFlight);
+    const large = next.findIndex(({ size = Infinity }) => size >= firstPartBytes);
+    const group = large < 0 ? next : next.slice(0, Math.max(large, 1));
+    yield group;
+    first += group.length;
   }
 }

@@ -7,10 +7,10 @@ import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { linkSignal, type FileCalls } from './calls';
 import { downloadTo } from './destination';
-import { openStored } from './download';
+import { openStored, type FileSelector } from './download';
 import { asStoredFile, checkFileName, toTaskFile } from './handle';
 import { markPermanent } from './permanent';
-import { toDraft, type DraftFile } from './source';
+import { abandon, toDraft, type DraftFile } from './source';
 import type { FileDestination, OpenedFile, TaskFile } from './types';
 import { Uploads } from './upload';
 
@@ -35,7 +35,7 @@ export class RunFiles {
   }
 
   async open(file: string | TaskFile): Promise<OpenedFile> {
-    const content = await this.openStored(file);
+    const content = await this.openStored(file, this.stop.signal);
     // An unhandled 'error' event would end the worker's process, even for a stream that the handler has left behind.
     return content.on('error', (err) => {
       if (content.listenerCount('error') > 1 || this.stop.signal.aborted) return;
@@ -45,7 +45,7 @@ export class RunFiles {
   }
 
   download(file: string | TaskFile, destination: FileDestination): Promise<TaskFile> {
-    return downloadTo(destination, () => this.openStored(file), this.stop.signal);
+    return downloadTo(destination, (signal) => this.openStored(file, signal), this.stop.signal);
   }
 
   /** `body` is the scope of the `run` step that calls it. */
@@ -55,6 +55,7 @@ export class RunFiles {
       .then(receipt.resolve, (error: unknown) => {
         this.unseen.set(error as Error, body);
         receipt.reject(error as Error);
+        abandon(attachment.source, error as Error);
       })
       .then(() => void this.pending.delete(settled));
     this.pending.set(settled, body);
@@ -79,18 +80,19 @@ export class RunFiles {
     return [...this.unseen].find(([, owner]) => includes(owner))?.[0];
   }
 
-  private async openStored(file: string | TaskFile): Promise<OpenedFile> {
+  private async openStored(file: string | TaskFile, signal: AbortSignal): Promise<OpenedFile> {
     this.checkRunning();
     const { taskId, fencingToken } = this.task.delivery;
-    return openStored(this.calls, { taskId, fencingToken, fileId: this.idOf(file) }, this.stop.signal);
+    return openStored(this.calls, { taskId, fencingToken, ...this.selectorOf(file) }, signal);
   }
 
-  private idOf(file: string | TaskFile): string {
-    const inputs = this.task.delivery.spec!.files;
-    const found = typeof file === 'string' ? inputs.find(({ name }) => name === file) : asStoredFile(file);
-    if (found !== undefined) return found.fileId;
+  private selectorOf(file: string | TaskFile): FileSelector {
+    const stored = asStoredFile(file);
+    if (stored !== undefined) return { fileId: stored.fileId };
     if (typeof file !== 'string')
       throw markPermanent(invalidField('file', `must be the name of an input or a TaskFile, got ${shown(file)}`));
+    const inputs = this.task.delivery.spec!.files;
+    if (inputs.some(({ name }) => name === file)) return { name: file, input: true };
     const names = inputs.map(({ name }) => `'${name}'`).join(', ') || 'none';
     const problem = `task ${this.task.id} has no input file '${file}'; its input files: ${names}`;
     throw markPermanent(new PenstockError('NOT_FOUND', problem));

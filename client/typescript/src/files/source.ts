@@ -1,6 +1,5 @@
 // Gives the kinds of content that can be uploaded one interface.
-import { constants, createReadStream } from 'node:fs';
-import { access, stat } from 'node:fs/promises';
+import { access, constants, open, stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { types } from 'node:util';
@@ -30,14 +29,16 @@ export interface DraftFile extends Partial<api.TaskFile> {
 
 const kinds = 'a path, a file URL, a Uint8Array, a Blob, a stream, an async iterable or a TaskFile';
 const pathShownMax = 256;
+const readBytesMax = 1 << 20;
 /** A second upload from one of these would silently store an empty file. */
 const consumed = new WeakSet<object>();
+const ignore = (): undefined => undefined;
 
 /** Separates `{ source, contentType }`. `field` names the source in errors. */
 export function unwrap(given: unknown, field: string): { source: unknown; contentType?: string | undefined } {
-  if (!isRecord(given) || !Object.hasOwn(given, 'source') || Symbol.asyncIterator in given) return { source: given };
+  if (!hasOptions(given)) return { source: given };
   checkOptions(given, ['source', 'contentType'], field);
-  return given as { source: unknown; contentType?: string };
+  return given;
 }
 
 export function toDraft(name: string, given: unknown, field: string): DraftFile {
@@ -45,9 +46,11 @@ export function toDraft(name: string, given: unknown, field: string): DraftFile 
   const stored = asStoredFile(source);
   if (stored !== undefined) return { ...stored, name, contentType: contentType ?? stored.contentType };
   if (!isBlob(source)) return { name, contentType, content: contentOf(source, field) };
-  const open = (): Chunks => ownChunks(source.stream()[Symbol.asyncIterator]());
-  const inspect = (): Promise<number> => Promise.resolve(source.size);
-  return { name, contentType: contentType ?? (source.type || undefined), content: { inspect, open } };
+  const content: Content = {
+    inspect: () => Promise.resolve(source.size),
+    open: () => ownChunks(source.stream()[Symbol.asyncIterator]()),
+  };
+  return { name, contentType: contentType ?? (source.type || undefined), content };
 }
 
 /** Returns undefined unless `value` is a string or a URL. */
@@ -59,6 +62,38 @@ export function asPath(value: unknown, field: string): string | undefined {
   throw invalidField(field, `a URL must have the scheme 'file:', got ${shown(protocol)}; pass a stream instead`);
 }
 
+/** A stream may fail before its turn, which would end the process. Its iterator throws that error later. */
+export function deferError(given: unknown): void {
+  const source = withoutOptions(given);
+  if (isNodeStream(source) && !source.listeners('error').includes(ignore)) source.once('error', ignore);
+}
+
+/** Fails a stream that will not be read to its end, so that its writer does not wait forever. */
+export function abandon(given: unknown, error: Error): void {
+  const source = withoutOptions(given);
+  deferError(source);
+  if (isNodeStream(source)) source.destroy(error);
+  // This fails only for a stream that has another reader, or an error of its own.
+  else if (isWebStream(source)) void Promise.allSettled([(source as Partial<ReadableStream>).cancel?.(error)]);
+}
+
+function hasOptions(given: unknown): given is { source: unknown; contentType?: string } {
+  return isRecord(given) && Object.hasOwn(given, 'source') && !(Symbol.asyncIterator in given);
+}
+
+function withoutOptions(given: unknown): unknown {
+  return hasOptions(given) ? given.source : given;
+}
+
+function isNodeStream(value: unknown): value is Readable {
+  const { iterator, on } = Object(value) as Record<string, unknown>;
+  return typeof iterator === 'function' && typeof on === 'function';
+}
+
+function isWebStream(value: unknown): value is WebReadable {
+  return typeof (Object(value) as Record<string, unknown>)['getReader'] === 'function';
+}
+
 function isBlob(value: unknown): value is Blob {
   const { stream, size } = Object(value) as Partial<Blob>;
   return typeof stream === 'function' && typeof size === 'number';
@@ -66,19 +101,14 @@ function isBlob(value: unknown): value is Blob {
 
 function contentOf(source: unknown, field: string): Content {
   const path = asPath(source, field);
-  if (path !== undefined) {
-    const open = (): Chunks => ownChunks(createReadStream(path, { highWaterMark: 1 << 20 })[Symbol.asyncIterator]());
-    return { inspect: () => inspectPath(path, field), open };
-  }
+  if (path !== undefined) return { inspect: () => inspectPath(path, field), open: () => ownChunks(readPath(path)) };
   if (types.isUint8Array(source))
     return { inspect: () => Promise.resolve(source.length), open: () => oneChunk(source) };
-  const { getReader, iterator, on } = Object(source) as Record<string, unknown>;
   const inspect = (): Promise<undefined> => Promise.resolve(undefined);
-  if (typeof getReader === 'function') return { inspect, open: () => webChunks(source as WebReadable, field) };
-  if (typeof iterator === 'function' && typeof on === 'function') {
-    // The stream may fail before its turn. Its iterator throws that error later.
-    (source as Readable).once('error', () => undefined);
-    return { inspect, open: () => nodeChunks(source as Readable, field) };
+  if (isWebStream(source)) return { inspect, open: () => webChunks(source, field) };
+  if (isNodeStream(source)) {
+    deferError(source);
+    return { inspect, open: () => nodeChunks(source, field) };
   }
   if (Symbol.asyncIterator in Object(source))
     return { inspect, open: () => iteratorChunks(source as AsyncIterable<unknown>, field) };
@@ -95,6 +125,22 @@ async function inspectPath(path: string, field: string): Promise<number | undefi
     });
   if (stats.isDirectory()) throw invalidField(field, `the path ${name} is a directory; pass each of its files`);
   return stats.isFile() ? stats.size : undefined;
+}
+
+/** Reuses its buffer, because `Parts` copies each chunk before it takes the next. */
+async function* readPath(path: string): AsyncGenerator<Uint8Array> {
+  const file = await open(path);
+  try {
+    const before = await file.stat();
+    const buffer = Buffer.allocUnsafeSlow(Math.min(before.size || Infinity, readBytesMax));
+    for (let count; (count = (await file.read(buffer, 0, buffer.length, null)).bytesRead) > 0;)
+      yield buffer.subarray(0, count);
+    if (!before.isFile() || (await file.stat()).size === before.size) return;
+    const problem = `the file '${path}' changed while it was read; finish writing it first`;
+    throw new PenstockError('FAILED_PRECONDITION', problem);
+  } finally {
+    await file.close();
+  }
 }
 
 function consume(stream: object, field: string): void {
@@ -115,6 +161,8 @@ function ownChunks(iterator: AsyncIterator<unknown>): Chunks {
 
 function nodeChunks(stream: Readable, field: string): Chunks {
   consume(stream, field);
+  if (stream.readableFlowing || stream.listenerCount('data') > 0)
+    throw invalidField(field, "the stream is flowing, so it may have lost data; remove its 'data' listener or pipe");
   return ownChunks(stream.iterator({ destroyOnReturn: false }));
 }
 
@@ -127,6 +175,8 @@ function webChunks(stream: WebReadable, field: string): Chunks {
 function iteratorChunks(iterable: AsyncIterable<unknown>, field: string): Chunks {
   const iterator = iterable[Symbol.asyncIterator]();
   consume(iterator, field);
+  // Ending any other iterator may close the caller's stream.
+  if (types.isGeneratorObject(iterable)) return ownChunks(iterator);
   return { next: () => iterator.next(), release: () => undefined };
 }
 

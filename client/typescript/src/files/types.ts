@@ -26,7 +26,7 @@ export interface WebWritable {
   getWriter(): { write(chunk: Uint8Array): Promise<void>; releaseLock(): void };
 }
 
-/** A string is a path. A stream is read once, and is not closed. A `TaskFile` is passed on without copying. */
+/** A string is a path. A stream is read once. A `TaskFile` is passed on without copying. */
 export type FileContent =
   string | URL | Uint8Array | Blob | WebReadable | AsyncIterable<Uint8Array | string> | TaskFile;
 

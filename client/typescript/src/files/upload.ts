@@ -5,8 +5,8 @@ import { abortTimeout, linkSignal, untilAborted, type FileCalls } from './calls'
 import { Parts, type DraftFile } from './source';
 
 /** Any broker accepts this much. */
-const firstPartBytes = 64 << 10;
-const partsInFlight = 8;
+export const firstPartBytes = 64 << 10;
+export const partsInFlight = 8;
 
 export type UploadTarget = Pick<api.UploadFileRequestInit, 'queue' | 'keepFor' | 'taskId' | 'fencingToken'>;
 

@@ -3,7 +3,8 @@ import type { EnqueuedTask } from '../client';
 import { withNumericCost } from '../costs/check';
 import { enqueueThrough, type EnqueueMiddleware } from '../enqueue_middleware';
 import { inTask, invalidField, PenstockError, shown } from '../errors';
-import { needsUpload } from '../files/inputs';
+import { untilAborted } from '../files/calls';
+import { deferStreamErrors, needsUpload } from '../files/inputs';
 import { encodeTaskSpec, type TaskSpecInit } from '../gen/messages';
 import { encodeValue, type Codecs } from '../payload';
 import { withOwnPayload } from '../propagation/descendants';
@@ -22,8 +23,8 @@ export interface EnqueueAllLinks {
   middleware: readonly EnqueueMiddleware[];
   codecs: Codecs | undefined;
   signal: AbortSignal | undefined;
-  /** One atomic request. */
-  send: (specs: readonly TaskSpecInit[]) => Promise<EnqueuedTask[]>;
+  /** One atomic request. A `divisible` one does not wait for room in a queue. */
+  send: (specs: readonly TaskSpecInit[] & { divisible: boolean }) => Promise<EnqueuedTask[]>;
   /** Uploads the task's files, and then calls `send`. */
   withUploads: (spec: TaskSpecInit, send: () => Promise<void>) => Promise<void>;
 }
@@ -32,6 +33,18 @@ export function checkIterable(tasks: unknown): void {
   if (typeof tasks === 'object' && tasks !== null && (Symbol.iterator in tasks || Symbol.asyncIterator in tasks))
     return;
   throw invalidField('tasks', `must be an array, an iterable or an async iterable, got ${shown(tasks)}`);
+}
+
+/** An iterator may stall indefinitely. */
+async function* abortable<Item>(items: AsyncIterable<Item>, signal: AbortSignal): AsyncIterable<Item> {
+  const iterator = items[Symbol.asyncIterator]();
+  let next: IteratorResult<Item> | undefined;
+  try {
+    while (!(next = await untilAborted(iterator.next(), signal)).done) yield next.value;
+  } finally {
+    // The call has its own error to report.
+    if (!next?.done) void Promise.allSettled([iterator.return?.()]);
+  }
 }
 
 export class EnqueueAll {
@@ -43,8 +56,11 @@ export class EnqueueAll {
 
   async run(tasks: Items<NewTask>): Promise<EnqueuedTask[]> {
     checkIterable(tasks);
+    if (Array.isArray(tasks)) deferStreamErrors(tasks);
     try {
-      await (this.links.middleware.length === 0 ? this.store(tasks) : this.storeThroughMiddleware(tasks));
+      const { middleware, signal } = this.links;
+      const items = signal !== undefined && Symbol.asyncIterator in tasks ? abortable(tasks, signal) : tasks;
+      await (middleware.length === 0 ? this.store(items) : this.storeThroughMiddleware(items));
       return this.stored;
     } catch (error) {
       throw this.explain(error);
@@ -75,7 +91,7 @@ export class EnqueueAll {
   private async send(specs: readonly TaskSpecInit[]): Promise<void> {
     this.links.signal?.throwIfAborted();
     try {
-      this.stored.push(...(await this.links.send(specs)));
+      this.stored.push(...(await this.links.send(Object.assign([...specs], { divisible: specs.length > 1 }))));
       this.unknown = 0;
     } catch (error) {
       const outcome = outcomeOf(error);

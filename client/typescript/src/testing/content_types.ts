@@ -1,5 +1,4 @@
 // The default content types of files, as in broker/api/files/validate.cc.
-import { extname } from 'node:path';
 
 export const byExtension = new Map([
   ['.css', 'text/css'],
@@ -31,5 +30,5 @@ export const byExtension = new Map([
 ]);
 
 export function contentTypeOf(name: string): string {
-  return byExtension.get(extname(name).toLowerCase()) ?? 'application/octet-stream';
+  return byExtension.get(name.slice(Math.max(0, name.lastIndexOf('.'))).toLowerCase()) ?? 'application/octet-stream';
 }

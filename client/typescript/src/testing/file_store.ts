@@ -8,6 +8,7 @@ import { byName, checkFileName, toTaskFile } from '../files/handle';
 import { filesMax } from '../files/inputs';
 import { asPath, unwrap } from '../files/source';
 import type * as api from '../gen/messages';
+import { toMillis } from '../span';
 import type { Wide } from '../wire';
 import { contentTypeOf } from './content_types';
 import type { RecordedFile } from './recorded';
@@ -41,7 +42,11 @@ export class FileStore {
     abort: (request) => this.abort(request),
     attach: (request) => this.attach(request),
     read: (request) => this.read(request),
+    link: (request) => this.link(request),
   };
+
+  /** `resolve` replaces the uid of an outbox row with its task's ID. */
+  constructor(private readonly resolve = (id: string): string => id) {}
 
   readonly calls: FileCalls = (method, request, signal) =>
     new Promise((resolve) => {
@@ -69,10 +74,6 @@ export class FileStore {
   addTask(id: string, inputs: readonly api.TaskFile[]): void {
     for (const { fileId } of inputs) this.contents.get(fileId)!.belongsToTask = true;
     this.tasks.set(id, { inputs, attached: new Map(), kept: new Map(), token: undefined, finished: false });
-  }
-
-  addAlias(uid: string, id: string): void {
-    this.tasks.set(uid, this.tasks.get(id)!);
   }
 
   onStart(id: string, token: Wide): void {
@@ -142,9 +143,8 @@ export class FileStore {
   private read(request: api.ReadFileRequestInit): api.ReadFileResponse {
     const { taskId = '', name, fileId, offset = 0, length = partSize } = request;
     const isHandler = request.fencingToken !== undefined;
-    const task = isHandler ? this.running(request) : this.tasks.get(taskId);
-    if (task === undefined) throw new PenstockError('NOT_FOUND', `task ${taskId} not found`);
-    const hasOutputs = isHandler || (task.finished && !request.input);
+    const task = isHandler ? this.running(request) : this.find(taskId);
+    const hasOutputs = (isHandler || task.finished) && !request.input;
     const files = [...(hasOutputs ? task.attached.values() : []), ...task.inputs];
     const file = files.find((each) => (fileId === undefined ? each.name === name : each.fileId === fileId));
     if (file !== undefined) return { file, data: Buffer.from(this.dataOf(file).subarray(offset, offset + length)) };
@@ -152,6 +152,22 @@ export class FileStore {
     const problem = `has no file '${name ?? fileId}'; its files: ${names}`;
     if (hasOutputs || request.input) throw new PenstockError('NOT_FOUND', `task ${taskId} ${problem}`);
     throw new PenstockError('FAILED_PRECONDITION', `task ${taskId} is not finished, and ${problem}`);
+  }
+
+  /** Nothing serves the URL. */
+  private link({ taskId = '', name, input, lifetime }: api.CreateFileLinkRequestInit): api.CreateFileLinkResponse {
+    checkFileName(name, 'name');
+    if (this.find(taskId).finished) this.read({ taskId, name, input, length: 0 });
+    return {
+      url: `https://penstock.invalid/${this.resolve(taskId)}/${encodeURIComponent(name)}`,
+      expireTime: new Date(Date.now() + toMillis(lifetime ?? '24h', 'lifetime')),
+    };
+  }
+
+  private find(id: string): FilesOfTask {
+    const task = this.tasks.get(this.resolve(id));
+    if (task !== undefined) return task;
+    throw new PenstockError('NOT_FOUND', `task ${id} not found`);
   }
 
   private running({

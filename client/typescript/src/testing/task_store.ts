@@ -29,7 +29,7 @@ export class TaskStore {
   readonly outputs = new Map<string, RecordedOutput>();
   /** Those that each task's checkpoint has stored. */
   readonly followUps = new Map<string, api.TaskSpec[]>();
-  readonly files = new FileStore();
+  readonly files = new FileStore((id) => this.resolve(id));
   /** Task IDs by the uids of their outbox rows. */
   private readonly uids = new Map<string, string>();
   /** Moves only by `advance`. */
@@ -58,10 +58,7 @@ export class TaskStore {
     return specs.map((spec, index) => {
       const duplicate = this.duplicateOf(spec);
       const { taskId } = duplicate ?? this.insert(spec);
-      if (uids !== undefined) {
-        this.uids.set(uids[index]!, taskId);
-        this.files.addAlias(uids[index]!, taskId);
-      }
+      if (uids !== undefined) this.uids.set(digitsOf(uids[index]!), taskId);
       const cache = spec.cache && { status: 'miss' as const, key: spec.cache.key || taskId, refreshTaskId: '' };
       return { taskId, duplicate: duplicate !== undefined, replaced: false, cache };
     });
@@ -70,7 +67,7 @@ export class TaskStore {
   find(selector: Selector): StoredTask | undefined {
     const fitsType = ({ spec }: StoredTask): boolean => (selector.type ?? spec.type) === spec.type;
     if ('taskId' in selector) {
-      const task = this.tasks.get(this.uids.get(selector.taskId) ?? selector.taskId);
+      const task = this.tasks.get(this.resolve(selector.taskId));
       if (task === undefined || fitsType(task)) return task;
       const problem = `task ${task.taskId} has the type '${task.spec.type}', not '${selector.type}'`;
       throw new PenstockError('FAILED_PRECONDITION', problem);
@@ -150,6 +147,10 @@ export class TaskStore {
     if (failed?.cool ?? snoozed?.cool) throw notModeled('cooldowns (the option cool)');
   }
 
+  private resolve(id: string): string {
+    return this.uids.get(digitsOf(id)) ?? id;
+  }
+
   private get now(): number {
     return this.origin + this.advanced;
   }
@@ -198,6 +199,10 @@ export class TaskStore {
       return window ? this.now < +task.createTime + window : this.unfinished.has(task);
     });
   }
+}
+
+function digitsOf(uid: unknown): string {
+  return String(uid).toLowerCase().replaceAll('-', '');
 }
 
 function sameUniqueKey(a: api.TaskSpec, b: api.TaskSpec): boolean {

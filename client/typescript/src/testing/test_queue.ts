@@ -211,7 +211,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       yield { response: { taskId: task.taskId, entries: entries.slice(afterPosition), task } };
     };
     const other = (): never => {
-      throw notModeled('calls other than enqueues, waits, get, stream, openFile and download');
+      throw notModeled('calls other than enqueues, waits, get, stream, openFile, download and fileLink');
     };
     const unmodeled = { settings: other, watch: other, subscribe: other };
     return {

@@ -110,6 +110,11 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    * @internal
    */
   declare transfers?: RunFiles;
+  /**
+   * Set once the handler has read `files`.
+   * @internal
+   */
+  declare inputFiles?: Readonly<Record<string, TaskFile>>;
 
   /** @internal */
   constructor(delivery: Delivery, index: number, links: ContextLinks, begin = performance.now()) {
@@ -150,7 +155,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
   /** The input files by name. */
   get files(): Readonly<Record<string, TaskFile>> {
-    return byName(this.#delivery.spec!.files.map(toTaskFile));
+    return (this.inputFiles ??= Object.freeze(byName(this.#delivery.spec!.files.map(toTaskFile))));
   }
   /** Which run this is, from 1. */
   get attempt(): number {
