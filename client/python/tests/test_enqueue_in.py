@@ -248,3 +248,21 @@ def test_many_rows_reach_postgresql_asynchronously(postgres: Postgres) -> None:
 def test_a_test_queue_takes_a_uid_as_a_task_id(database: sqlite3.Connection, penstock_queue: TestQueue) -> None:
     client, uids = penstock.default_client(), penstock.enqueue_all_in(database, map(double.with_args, [1, 2]))
     assert (client.wait_all(uids), client.wait(double.enqueue_in(database, 3).upper())) == ([2, 4], 6)
+    assert client.wait(uuid.UUID(uids[0]).hex) == 2
+
+
+def test_a_uid_is_a_typed_task_id(database: sqlite3.Connection, penstock_queue: TestQueue) -> None:
+    @penstock.Handlers("q").task("outbox.time")
+    def time() -> datetime:
+        return datetime.fromtimestamp(0, UTC)
+
+    uid = time.enqueue_in(database)
+    assert [uid.wait()] == penstock.default_client().wait_all([uid]) == [time()]
+    assert database.execute("SELECT ?", (uid,)).fetchone() == (str(uid),)
+
+
+def test_the_timeout_of_an_unrelayed_row_names_the_relay(
+    database: sqlite3.Connection, penstock_broker: TestBroker
+) -> None:
+    with pytest.raises(penstock.errors.DeadlineExceeded, match="penstock-relay is running"):
+        double.enqueue_in(database, 1).wait(0)

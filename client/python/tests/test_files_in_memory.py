@@ -56,6 +56,11 @@ def test_a_file_and_its_json_form_are_passed_on(penstock_queue: TestQueue) -> No
     assert file.content_type == "text/x-a"
 
 
+def closed() -> io.BytesIO:
+    with io.BytesIO() as buffer:
+        return buffer
+
+
 def at_end() -> io.BytesIO:
     buffer = io.BytesIO()
     buffer.write(b"data")
@@ -75,6 +80,8 @@ def at_end() -> io.BytesIO:
         ({"a": at_end()}, r"seek\(0\)"),
         ({"a": {"name": "a"}}, "dict with its fields"),
         ({"a": None}, "must be a path"),
+        ({Path("a"): b""}, "must be a str"),
+        ({"a": closed()}, "is closed"),
         ({"a": Upload(b"", content_type="a\nb")}, "content type"),
     ],
 )
@@ -163,22 +170,6 @@ def test_a_file_above_the_limit_is_refused(penstock_queue: TestQueue, tmp_path: 
         file.truncate((256 << 20) + 1)
     with pytest.raises(errors.InvalidArgument, match="limits.file"):
         enqueue(a=tmp_path / "large")
-
-
-def test_the_part_that_ends_an_upload_gives_the_error(
-    penstock_queue: TestQueue, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def overtaken(files: MemoryFiles, request: Any) -> Any:
-        if request.offset > 1 << 20:
-            raise errors.InvalidArgument("too large")
-        if request.offset:
-            raise errors.NotFound("aborted")
-        return upload(files, request)
-
-    upload = MemoryFiles._upload
-    monkeypatch.setattr(MemoryFiles, "_upload", overtaken)
-    with pytest.raises(errors.InvalidArgument, match="too large"):
-        enqueue(a=LARGE)
 
 
 def test_tasks_that_cannot_upload_refuse_sources() -> None:
@@ -281,7 +272,9 @@ def test_a_completed_task_has_its_inputs_only_with_keep_input(penstock_queue: Te
 
 
 def test_links_follow_the_rules_of_a_broker(penstock_queue: TestQueue) -> None:
-    task = penstock.Handlers("q").task("files.linked")(lambda: None).options(files={"a": b""}).enqueue()
+    task = (
+        penstock.Handlers("q").task("files.linked")(lambda: None).options(files={"a": b""}, keep_input=True).enqueue()
+    )
     penstock_queue.advance(86_400)
     link = task.file_link("a b", lifetime=60)
     assert link.url == f"https://penstock.invalid/{task}/a%20b"
@@ -293,8 +286,8 @@ def test_links_follow_the_rules_of_a_broker(penstock_queue: TestQueue) -> None:
         with pytest.raises(errors.InvalidArgument):
             task.file_link(name, lifetime=lifetime)
     task.wait()
-    with pytest.raises(errors.NotFound):
-        task.file_link("b")
+    with pytest.raises(errors.NotFound, match="input=True"):
+        task.file_link("a")
 
 
 def test_a_retry_keeps_only_the_files_of_completed_steps_and_checkpoints(penstock_queue: TestQueue) -> None:

@@ -26,6 +26,7 @@ from penstock._files.readers import AsyncFileReader
 from penstock._frames import Part
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
+from penstock._many.collect import collect
 from penstock._many.enqueue import BulkEnqueue
 from penstock._many.wait import wait_all
 from penstock._modes.mode import AWAITING
@@ -126,7 +127,7 @@ class AsyncClient:
         self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
     ) -> list[AsyncTaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none. `enqueue_all` takes any number."""
-        tasks = [task if type(task) is NewTask else require_new_task(task) for task in tasks]
+        tasks = collect(tasks)
         if not tasks:
             return []
         if is_open := ask_enclosing_thread():

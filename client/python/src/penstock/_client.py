@@ -27,6 +27,7 @@ from penstock._files.models import Destination, File, FileLink
 from penstock._files.readers import FileReader
 from penstock._frames import Part, nobody
 from penstock._generic_call import generic_call
+from penstock._many.collect import collect
 from penstock._many.enqueue import BulkEnqueue
 from penstock._many.wait import wait_all
 from penstock._modes.mode import BLOCKING, block_on
@@ -160,7 +161,7 @@ class Client:
 
     def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none. `enqueue_all` takes any number."""
-        tasks = [task if type(task) is NewTask else require_new_task(task) for task in tasks]
+        tasks = collect(tasks)
         if not tasks:
             return []
         waiter = Waiter()

@@ -102,7 +102,7 @@ class Core:
                 "async_to_sync is busy"
             ) from None
         if refused:
-            raise _in_transaction(type, "await sync_to_async(penstock.django.enqueue_on_commit)")
+            raise _in_transaction(type, "await sync_to_async(penstock.django.enqueue_on_commit)(task.with_args(...))")
 
     def part(self, queue: str, type: str, payload: Any, options: EnqueueOptions, done: Any) -> Part:
         check_transaction(type)
@@ -197,19 +197,19 @@ class Core:
             self.spool = self.spool.for_child(self._calls)
 
 
-def check_transaction(type_: str) -> None:
+def check_transaction(type_: str, remedy: str = "call penstock.django.enqueue_on_commit(task.with_args(...))") -> None:
     if not _django_connections.is_set_up() or _django_connections.enqueues_immediately.get():
         return
     if _django_connections.in_atomic_block():
-        raise _in_transaction(type_, "call penstock.django.enqueue_on_commit")
+        raise _in_transaction(type_, remedy)
     if _django_connections.loop_runs_in_atomic_block():
-        raise _in_transaction(type_, "outside the event loop, call penstock.django.enqueue_on_commit")
+        raise _in_transaction(type_, f"outside the event loop, {remedy}")
 
 
 def _in_transaction(type_: str, remedy: str) -> FailedPrecondition:
     return FailedPrecondition(
         f"{type_} cannot be enqueued inside transaction.atomic(), because it could run before the commit or despite "
-        f"a rollback; {remedy}(task.with_args(...)), or enqueue it inside `with penstock.django.enqueue_immediately():`"
+        f"a rollback; {remedy}, or enqueue it inside `with penstock.django.enqueue_immediately():`"
     )
 
 

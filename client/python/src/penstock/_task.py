@@ -167,11 +167,11 @@ class Task(Generic[P, R]):
         """Like `enqueue_or_spool`, for asyncio."""
         return await (self._client or default_client()).as_async().enqueue_or_spool(self.with_args(*args, **kwargs))
 
-    def enqueue_in(self, tx: object, /, *args: P.args, **kwargs: P.kwargs) -> str:
+    def enqueue_in(self, tx: object, /, *args: P.args, **kwargs: P.kwargs) -> TaskId[R]:
         """Enqueues a call if the database transaction of `tx` commits; see `penstock.enqueue_in`."""
         return enqueue_in(tx, self.with_args(*args, **kwargs))
 
-    async def aenqueue_in(self, tx: object, /, *args: P.args, **kwargs: P.kwargs) -> str:
+    async def aenqueue_in(self, tx: object, /, *args: P.args, **kwargs: P.kwargs) -> AsyncTaskId[R]:
         """Like `enqueue_in`, for asyncio."""
         return await aenqueue_in(tx, self.with_args(*args, **kwargs))
 

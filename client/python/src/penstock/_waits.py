@@ -151,6 +151,9 @@ class Wait:
 
 
 def awaited_result(task: models.TaskInfo, timeout: Seconds, wanted: Any) -> Any:
+    if not task.finished and not task.queue:
+        advice = "check that its transaction has committed, and that penstock-relay is running"
+        raise DeadlineExceeded(f"the outbox row {task.id} has not been relayed after {timeout} s; {advice}")
     if not task.finished:
         raise DeadlineExceeded(f"task {task.id} ({task.type}) is still {task.state} after {timeout} s")
     return result_of(task, wanted)

@@ -40,7 +40,7 @@ def test_a_source_may_be_closed_before_the_commit(penstock_queue: TestQueue, mon
 
 def test_many_tasks_wait_for_the_commit(penstock_queue: TestQueue) -> None:
     with atomic():
-        with pytest.raises(errors.PartialEnqueue, match="inside transaction.atomic"):
+        with pytest.raises(errors.PartialEnqueue, match="inside transaction.atomic.*enqueue_all_in"):
             default_client().enqueue_all([NewTask("q", "t")])
         uids = enqueue_all_in(connection, [NewTask("q", "first"), NewTask("q", "second", files={"a": b"data"})])
         assert penstock_queue.tasks == []

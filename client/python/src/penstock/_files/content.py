@@ -90,7 +90,8 @@ class ContentReader:
 
     def _add(self, chunk: Any) -> None:
         if chunk is not _END and not isinstance(chunk, _BINARY):
-            self._source.refuse(f"must supply bytes, got a {type(chunk).__name__}; encode text, and use blocking I/O")
+            advice = "; use blocking I/O" if chunk is None else "; encode the text" if isinstance(chunk, str) else ""
+            self._source.refuse(f"must supply bytes, got a {type(chunk).__name__}{advice}")
         if chunk is _END or (self._is_reader and not chunk):
             self._end()
         elif data := bytes(chunk):

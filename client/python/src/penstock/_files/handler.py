@@ -50,7 +50,7 @@ class HandlerFiles(Channel):
         body = self._body()
         with self._holding_outcomes():
             async with Uploads(self) as uploads:
-                file = await uploads.store(self._context.queue, source)
+                (file,) = await uploads.store_all(self._context.queue, [source])
                 await self._await_checkpoint()
                 _require_running(body)
                 request = pb.AttachFileRequest(file=to_message(file), step=body.name if body else "")
@@ -111,7 +111,9 @@ class HandlerFiles(Channel):
             raise FileRejected(error.message, field=error.field, limit=error.limit) from None
         except NotFound as error:
             if isinstance(reply, _HandlerReply) and reply.method == "ReadFile":
-                raise MissingFile(error.message) from None
+                raise MissingFile(
+                    f"{error.message}; to pass a File to a task, use options(files={{name: file}})"
+                ) from None
             raise
         return response
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from penstock._clock import monotonic
 from penstock._files.channel import ClientChannel
+from penstock._files.models import File
 from penstock._files.sources import Source, add_files
 from penstock._files.upload import Uploads
 from penstock._modes.mode import Mode
@@ -31,9 +32,14 @@ class Inputs:
         timeout = part.deadline - monotonic()
         request = pb.EnqueueManyRequest.FromString(part.data)
         self._uploads = Uploads(ClientChannel(core, mode, timeout))
+        files: dict[int, list[File]] = {index: [] for index in self._sources}
         async with self._uploads as uploads:
             for index, sources in self._sources.items():
-                add_files(request.tasks[index], await uploads.store_all(part.queues[index], sources))
+                for source in sources:
+                    await uploads.add(part.queues[index], source, files[index])
+            await uploads.settle()
+        for index, stored in files.items():
+            add_files(request.tasks[index], stored)
         part.data, part.deadline = request.SerializeToString(), monotonic() + timeout
 
     async def discard(self, error: BaseException) -> None:

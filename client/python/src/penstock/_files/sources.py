@@ -54,8 +54,10 @@ def parse_files(files: object) -> list[Source]:
 
 
 def check_file_name(name: object, option: str) -> str:
-    if not isinstance(name, str) or not _NAME.fullmatch(name) or len(name.encode()) > _NAME_BYTES_MAX:
-        rule = "must be 1 to 255 bytes without control characters, / or \\, and neither . nor .."
+    if not isinstance(name, str):
+        raise FileRejected(f"{option}: a file's name must be a str, got a {type(name).__name__}", field=option)
+    if not _NAME.fullmatch(name) or len(name.encode()) > _NAME_BYTES_MAX:
+        rule = "must be 1 to 255 bytes of UTF-8 without control characters, / or \\, and neither . nor .."
         raise FileRejected(f"{option}: a file's name {rule}, got {name!r:.80}", field=option)
     return name
 
@@ -73,6 +75,8 @@ def parse_source(name: object, content: Any, content_type: str | None, option: s
     source = Source(name, content, content_type or "", field)
     if isinstance(content, io.TextIOBase):
         source.refuse('is open in text mode; open it with "rb"')
+    if isinstance(content, io.IOBase) and content.closed:
+        source.refuse("is closed; keep it open until the call returns, or pass its path")
     known = isinstance(content, File | str | os.PathLike | bytes | bytearray | memoryview | Iterator | AsyncIterable)
     if not known and not hasattr(content, "read"):
         kinds = "a path, bytes, a binary file object, an iterator of bytes or a penstock.File"

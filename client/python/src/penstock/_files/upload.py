@@ -6,7 +6,7 @@ import contextlib
 import hashlib
 from collections import deque
 from collections.abc import Iterable
-from typing import Generic, TypeVar
+from typing import Generic, NamedTuple, TypeVar
 
 from penstock._convert import read
 from penstock._files.channel import Channel
@@ -15,12 +15,19 @@ from penstock._files.models import File
 from penstock._files.sources import Source
 from penstock._modes.replies import Reply
 from penstock._proto import file_service_pb2 as pb
-from penstock.errors import NotFound
+from penstock.errors import Error
 
 C = TypeVar("C", bound=Channel)
 
 _FIRST_PART = 64 << 10
 _IN_FLIGHT = 8
+
+
+class _Unconfirmed(NamedTuple):
+    answer: Reply | File
+    """The reply to the last request, or a file that needs no upload."""
+    queue: str
+    files: list[File]
 
 
 class Uploads(Generic[C]):
@@ -29,28 +36,75 @@ class Uploads(Generic[C]):
     def __init__(self, channel: C, keep_for: int | None = None) -> None:
         self.channel = channel
         self._keep_for = keep_for
-        self._started: list[pb.AbortUploadRequest] = []
+        self._queues: dict[str, str] = {}  # by the ID of an upload that no task has
+        self._unconfirmed: deque[_Unconfirmed] = deque()
 
     async def __aenter__(self) -> Uploads[C]:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *error: object) -> None:
         if kind not in (None, GeneratorExit):  # a coroutine that is being destroyed cannot wait
+            await self._drop_unconfirmed(wait=kind is not None and issubclass(kind, Exception))
             await self.abort()
 
     async def abort(self) -> None:
         await self.channel.abort(self.take_aborts())
 
     def take_aborts(self) -> list[pb.AbortUploadRequest]:
-        started, self._started = self._started, []
-        return started
+        queues, self._queues = self._queues, {}
+        return [pb.AbortUploadRequest(queue=queue, file_id=file_id) for file_id, queue in queues.items()]
+
+    def forget(self, files: Iterable[File]) -> None:
+        """For files that a task has got."""
+        for file in files:
+            self._queues.pop(file.file_id, None)
 
     async def store_all(self, queue: str, sources: Iterable[Source]) -> list[File]:
-        return [await self.store(queue, source) for source in sources]
+        files: list[File] = []
+        for source in sources:
+            await self.add(queue, source, files)
+        await self.settle()
+        return files
 
-    async def store(self, queue: str, source: Source) -> File:
-        if (file := source.stored()) is not None:
-            return file
+    async def add(self, queue: str, source: Source, files: list[File]) -> int:
+        """Reads the whole source, and returns how many bytes it has sent.
+
+        It does not wait for the last response, so that small files overlap. This or a later call, at the latest
+        `settle`, appends the files in order, up to the first that fails.
+        """
+        if len(self._unconfirmed) == _IN_FLIGHT:
+            await self._confirm_oldest()
+        file = source.stored()
+        answer, size = (file, 0) if file is not None else await self._upload(queue, source)
+        self._unconfirmed.append(_Unconfirmed(answer, queue, files))
+        return size
+
+    async def settle(self) -> None:
+        while self._unconfirmed:
+            await self._confirm_oldest()
+
+    async def _confirm_oldest(self) -> None:
+        answer, queue, files = self._unconfirmed.popleft()
+        try:
+            files.append(answer if isinstance(answer, File) else read(File, (await self._receive(answer, queue)).file))
+        except Exception:
+            await self._drop_unconfirmed(wait=True)
+            raise
+
+    async def _drop_unconfirmed(self, *, wait: bool) -> None:
+        """Only its response has the ID with which a small file can be aborted."""
+        while self._unconfirmed:
+            answer, queue, _ = self._unconfirmed.popleft()
+            if isinstance(answer, Reply) and (wait or not answer.cancel()):
+                with contextlib.suppress(Error):  # the call fails with an earlier error
+                    await self._receive(answer, queue)
+
+    async def _receive(self, reply: Reply, queue: str) -> pb.UploadFileResponse:
+        response = pb.UploadFileResponse.FromString(await self.channel.receive(reply))
+        self._queues[response.file.file_id] = queue
+        return response
+
+    async def _upload(self, queue: str, source: Source) -> tuple[Reply, int]:
         request = pb.UploadFileRequest(queue=queue, name=source.name, content_type=source.content_type)
         if self._keep_for is not None:
             request.keep_for.seconds = self._keep_for
@@ -64,17 +118,10 @@ class Uploads(Generic[C]):
                 reply.cancel()
             content.close()
 
-    async def _confirm_oldest(self, in_flight: deque[Reply]) -> None:
-        try:
-            await self.channel.receive(in_flight.popleft())
-        except NotFound:
-            # A later part may have arrived first and ended the upload. Its error has the reason.
-            while in_flight:
-                with contextlib.suppress(NotFound):
-                    await self.channel.receive(in_flight.popleft())
-            raise
-
-    async def _send(self, common: pb.UploadFileRequest, content: ContentReader, in_flight: deque[Reply]) -> File:
+    async def _send(
+        self, common: pb.UploadFileRequest, content: ContentReader, in_flight: deque[Reply]
+    ) -> tuple[Reply, int]:
+        """Returns the reply to the last request, and the size."""
         channel, digest, offset, part_size = self.channel, hashlib.sha256(), 0, _FIRST_PART
         while True:
             data = await content.read(part_size)
@@ -84,15 +131,13 @@ class Uploads(Generic[C]):
             request.MergeFrom(common)
             offset += len(data)
             while len(in_flight) > (0 if is_last else _IN_FLIGHT - 1):
-                await self._confirm_oldest(in_flight)
+                await channel.receive(in_flight.popleft())
             if is_last:
                 request.sha256 = digest.hexdigest()
-            elif not is_first:
-                in_flight.append(channel.start("UploadFile", request))
-                continue
-            response = pb.UploadFileResponse.FromString(await channel.call("UploadFile", request))
+                return channel.start("UploadFile", request), offset
+            reply = channel.start("UploadFile", request)
             if is_first:
+                response = await self._receive(reply, common.queue)
                 common.file_id, part_size = response.file.file_id, response.part_size or _FIRST_PART
-                self._started.append(pb.AbortUploadRequest(queue=common.queue, file_id=common.file_id))
-            if is_last:
-                return read(File, response.file)
+            else:
+                in_flight.append(reply)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import AsyncIterable, AsyncIterator
+from collections.abc import AsyncIterable, AsyncIterator, Sequence
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple
 
 from penstock import _intercept, _outgoing, _tracing
@@ -13,6 +14,7 @@ from penstock._core import check_transaction
 from penstock._django_connections import ask_enclosing_thread
 from penstock._enqueue import ENQUEUE_MANY, SEND_AGAIN, is_of_broker
 from penstock._files.channel import ClientChannel
+from penstock._files.models import File
 from penstock._files.sources import check_paths, with_files
 from penstock._files.upload import Uploads
 from penstock._frames import Part, nobody
@@ -32,16 +34,27 @@ if TYPE_CHECKING:
 
 _TASKS_MAX = 1_000
 _BYTES_MAX = 1 << 20
+# The most that the description of a file adds to a task.
+_FILE_BYTES = 550
+# An upload expires, so its task does not wait long for the tasks after it.
+_UPLOAD_WAIT = 1.0
+_IN_TRANSACTION = "call penstock.enqueue_all_in(connection, tasks)"
 _END: Any = object()
 
 
 class _Entry(NamedTuple):
-    data: bytes
-    """The field `tasks` of EnqueueManyRequest."""
+    spec: bytes
     queue: str
     type: str
     result: Any
-    uploads: Uploads[ClientChannel] | None
+    files: Sequence[File]
+    """Grows as the uploads are confirmed."""
+    file_count: int
+
+    def write(self) -> bytes:
+        """The field `tasks` of EnqueueManyRequest."""
+        spec = with_files(self.spec, self.files) if self.files else self.spec
+        return b"\x12" + varint(len(spec)) + spec
 
 
 class BulkEnqueue(Generic[Made]):
@@ -55,7 +68,10 @@ class BulkEnqueue(Generic[Made]):
         self._timeout = self._core.deadline(timeout) - monotonic()
         self._stored: list[Made] = []
         self._batch: list[_Entry] = []
-        self._bytes = 0
+        self._bytes = 0  # with the content of files
+        self._uploads = Uploads(ClientChannel(self._core, mode, self._timeout))
+        self._has_uploads = False
+        self._flush_time = monotonic()
         self._unknown = 0
         self._span: _tracing.EnqueueSpan | None = None
 
@@ -64,7 +80,8 @@ class BulkEnqueue(Generic[Made]):
         items = aiter(tasks) if self._mode.is_async and isinstance(tasks, AsyncIterable) else iter(tasks)
         outcome: object = ()
         try:
-            await self._store_all(items)
+            async with self._uploads:
+                await self._store_all(items)
         except Exception as error:
             if _intercept.current is not None and isinstance(error, TaskDead | AssertionError):  # from an inline task
                 raise
@@ -79,61 +96,58 @@ class BulkEnqueue(Generic[Made]):
         return self._stored
 
     async def _store_all(self, items: Any) -> None:
-        while True:
-            try:
-                task = await anext(items, _END) if isinstance(items, AsyncIterator) else next(items, _END)
-                entry = None if task is _END else await self._write(require_new_task(task))
-            except Exception:
-                await self._flush()  # the tasks before the one that has failed
-                raise
-            if entry is None:
-                return await self._flush()
-            if entry.uploads is not None:  # it must not expire while later tasks are read
-                await self._store_with_files(entry, entry.uploads)
-                continue
-            if self._bytes + len(entry.data) > _BYTES_MAX:
-                await self._flush()
-            self._batch.append(entry)
-            self._bytes += len(entry.data)
-            if len(self._batch) == _TASKS_MAX:
-                await self._flush()
+        is_async = isinstance(items, AsyncIterator)
+        try:
+            while (task := await anext(items, _END) if is_async else next(items, _END)) is not _END:
+                await self._add(require_new_task(task))
+        except Exception:
+            await self._flush()  # the tasks before the one that has failed
+            raise
+        await self._flush()
 
-    async def _write(self, task: NewTask) -> _Entry:
-        check_transaction(task.type)
+    async def _add(self, task: NewTask) -> None:
+        check_transaction(task.type, _IN_TRANSACTION)
         if not self._stored and not self._batch:
             if self._mode.is_async and (is_open := ask_enclosing_thread()):
                 await self._core.check_enclosing_transaction(is_open, task.type, self._timeout)
             self._span = _tracing.EnqueueSpan(task.queue, 1) if _tracing.enabled else None
         trace = self._span.headers if self._span else None
-        queue, type_, data, sources = _outgoing.write(task.queue, task.type, task.payload, task.options, trace)
-        uploads = None
-        if sources and not all(source.stored() for source in sources):
-            check_paths(sources)
+        queue, type_, spec, sources = _outgoing.write(task.queue, task.type, task.payload, task.options, trace)
+        file_count = len(sources or ())
+        size = len(spec) + file_count * _FILE_BYTES
+        if self._bytes + size > _BYTES_MAX:
             await self._flush()
-            uploads = Uploads(ClientChannel(self._core, self._mode, self._timeout))
-            async with uploads:
-                data = with_files(data, await uploads.store_all(queue, sources))
-        elif sources:
-            data = with_files(data, filter(None, (source.stored() for source in sources)))
-        return _Entry(b"\x12" + varint(len(data)) + data, queue, type_, task._result, uploads)
-
-    async def _store_with_files(self, entry: _Entry, uploads: Uploads[ClientChannel]) -> None:
-        try:
-            await self._store([entry])
-        except Error:
-            if not self._unknown:
-                await uploads.abort()
-            raise
+        files: list[File] = []
+        if sources:
+            check_paths(sources)
+            self._has_uploads = True
+            for source in sources:
+                size += await self._uploads.add(queue, source, files)
+        self._batch.append(_Entry(spec, queue, type_, task._result, files, file_count))
+        self._bytes += size
+        is_late = self._has_uploads and monotonic() > self._flush_time + _UPLOAD_WAIT
+        if is_late or len(self._batch) == _TASKS_MAX or self._bytes > _BYTES_MAX:
+            await self._flush()
 
     async def _flush(self) -> None:
-        batch, self._batch, self._bytes = self._batch, [], 0
-        if batch:
-            await self._store(batch)
+        batch, self._batch, self._bytes, self._has_uploads = self._batch, [], 0, False
+        try:
+            await self._uploads.settle()
+        except Exception:
+            await self._store_complete(batch)
+            raise
+        await self._store_complete(batch)
+        self._flush_time = monotonic()
+
+    async def _store_complete(self, batch: list[_Entry]) -> None:
+        """Stops at the first task whose upload has failed."""
+        if complete := list(takewhile(lambda entry: len(entry.files) == entry.file_count, batch)):
+            await self._store(complete)
 
     async def _store(self, batch: list[_Entry]) -> None:
         """Halves a rejected batch, so that exactly the tasks before the first unacceptable one are stored."""
         part = Part(
-            b"".join(entry.data for entry in batch),
+            b"".join(map(_Entry.write, batch)),
             [entry.queue for entry in batch],
             monotonic() + min(self._timeout, SEND_AGAIN),
             nobody,
@@ -149,6 +163,7 @@ class BulkEnqueue(Generic[Made]):
                 make_id(self._kind, enqueued, self._client, entry.result, part, index)
                 for index, (entry, enqueued) in enumerate(zip(batch, results, strict=True))
             ]
+            self._uploads.forget(file for entry in batch for file in entry.files)
             return
         await self._store(batch[: len(batch) // 2])
         await self._store(batch[len(batch) // 2 :])

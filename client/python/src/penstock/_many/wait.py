@@ -15,7 +15,9 @@ from penstock._core import Core
 from penstock._models import TaskInfo
 from penstock._modes.mode import Mode
 from penstock._modes.replies import start_call
+from penstock._payload import decode_result
 from penstock._proto import task_service_pb2 as pb
+from penstock._proto.task_pb2 import TASK_STATE_COMPLETED
 from penstock._status import make_error
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds, set_duration
@@ -83,4 +85,7 @@ def _result(entry: pb.WaitTasksResponse.Entry, task: str, wanted: Any) -> Any:
         raise make_error(entry.error_code, entry.error_message)
     if wanted is Any and isinstance(task, TaskId | AsyncTaskId):
         wanted = task._result
-    return result_of(read(TaskInfo, entry.task), wanted)
+    done = entry.task
+    if done.state == TASK_STATE_COMPLETED and not done.withheld:  # a TaskInfo would take most of the call's time
+        return decode_result(done.task_id, done.result, done.result_content_type, wanted)
+    return result_of(read(TaskInfo, done), wanted)

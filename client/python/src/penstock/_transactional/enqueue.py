@@ -3,40 +3,49 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from operator import length_hint
+from typing import Any, TypeVar
 
 from penstock import _intercept, _tracing
+from penstock._client import Client
 from penstock._modes.mode import AWAITING, BLOCKING, block_on
 from penstock._new_task import NewTask, require_new_task
+from penstock._proto import task_pb2 as task_pb
+from penstock._task_id import AsyncTaskId, TaskId
 from penstock._transactional.check import check_row
 from penstock._transactional.drivers import Writer, split_rows
-from penstock._transactional.prepared import Prepared, prepare, uploading
+from penstock._transactional.prepared import LastingUploads, Prepared, prepare
 from penstock._transactional.row import to_row
+from penstock._transactional.uid import AnyUid, AsyncUid, Uid, make_uid
 from penstock.errors import FailedPrecondition, InvalidArgument
 
+T = TypeVar("T")
 
-def enqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_outbox") -> str:
+
+def enqueue_in(tx: object, task: NewTask[T], *, table: str = "penstock_outbox") -> TaskId[T]:
     """Inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once.
 
     `tx` is the connection, cursor or session that has the transaction. Returns the row's uid, which works wherever a
     task ID does. The call needs a broker only for files, never commits, and raises the driver's exceptions unchanged.
     """
-    return block_on(_insert(_synchronous(tx, table, "enqueue_in"), [task], is_bulk=False))[0]
+    return block_on(_insert(_synchronous(tx, table, "enqueue_in"), [task], Uid, is_bulk=False))[0]
 
 
-def enqueue_all_in(tx: object, tasks: Iterable[NewTask[Any]], *, table: str = "penstock_outbox") -> list[str]:
+def enqueue_all_in(tx: object, tasks: Iterable[NewTask[T]], *, table: str = "penstock_outbox") -> list[TaskId[T]]:
     """Like `enqueue_in`, for any number of tasks. It validates all before the first insert, and returns their uids."""
-    return block_on(_insert(_synchronous(tx, table, "enqueue_all_in"), tasks, is_bulk=True))
+    return list(block_on(_insert(_synchronous(tx, table, "enqueue_all_in"), tasks, Uid, is_bulk=True)))
 
 
-async def aenqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_outbox") -> str:
+async def aenqueue_in(tx: object, task: NewTask[T], *, table: str = "penstock_outbox") -> AsyncTaskId[T]:
     """Like `enqueue_in`, for asyncpg and the asynchronous classes of psycopg and SQLAlchemy."""
-    return (await _insert(_asynchronous(tx, table, "enqueue_in"), [task], is_bulk=False))[0]
+    return (await _insert(_asynchronous(tx, table, "enqueue_in"), [task], AsyncUid, is_bulk=False))[0]
 
 
-async def aenqueue_all_in(tx: object, tasks: Iterable[NewTask[Any]], *, table: str = "penstock_outbox") -> list[str]:
+async def aenqueue_all_in(
+    tx: object, tasks: Iterable[NewTask[T]], *, table: str = "penstock_outbox"
+) -> list[AsyncTaskId[T]]:
     """Like `enqueue_all_in`, for the drivers of `aenqueue_in`."""
-    return await _insert(_asynchronous(tx, table, "enqueue_all_in"), tasks, is_bulk=True)
+    return list(await _insert(_asynchronous(tx, table, "enqueue_all_in"), tasks, AsyncUid, is_bulk=True))
 
 
 def _synchronous(tx: object, table: str, function: str) -> Writer:
@@ -51,37 +60,43 @@ def _asynchronous(tx: object, table: str, function: str) -> Writer:
     return writer
 
 
-async def _insert(writer: Writer, tasks: Iterable[NewTask[Any]], *, is_bulk: bool) -> list[str]:
-    """It yields only for an asynchronous writer."""
-    tasks = [require_new_task(task) for task in tasks]
-    if not tasks:
-        return []
-    span = _tracing.EnqueueSpan(tasks[0].queue, len(tasks)) if _tracing.enabled else None
+async def _insert(writer: Writer, tasks: Iterable[NewTask[Any]], kind: type[AnyUid], *, is_bulk: bool) -> list[AnyUid]:
+    """It yields only for an asynchronous writer. It reads the files of a task before it takes the next task."""
+    origins: list[tuple[Client | None, Any]] = []  # a task would keep its sources in memory
+    specs: list[task_pb.TaskSpec] = []
+    span: _tracing.EnqueueSpan | None = None
     outcome: object = ()
     try:
-        prepared = _prepare_all(tasks, span.headers if span else None, is_bulk)
-        await _require_transaction(writer, tasks[0])
-        async with uploading(prepared, AWAITING if writer.is_async else BLOCKING):
-            return await _write(writer, prepared)
+        async with LastingUploads(AWAITING if writer.is_async else BLOCKING) as uploads:
+            for index, task in enumerate(map(require_new_task, tasks)):
+                if index == 0 and _tracing.enabled:
+                    span = _tracing.EnqueueSpan(task.queue, length_hint(tasks))
+                prepared = _validated(task, span.headers if span else None, index if is_bulk else None)
+                if index == 0:
+                    await _require_transaction(writer, task)
+                await uploads.add(prepared)
+                origins.append((task._client, task._result))
+                specs.append(prepared.spec)
+            await uploads.settle()
+            uids = await _write(writer, specs) if specs else []
     except Exception as error:
         outcome = error
         raise
     finally:
         if span:
             span.end(outcome)
+    return [make_uid(kind, uid, *origin) for uid, origin in zip(uids, origins, strict=True)]
 
 
-def _prepare_all(tasks: list[NewTask[Any]], trace: Mapping[str, str] | None, is_bulk: bool) -> list[Prepared]:
-    """Validates the tasks while their transaction can still roll back."""
-    prepared = []
-    for index, task in enumerate(tasks):
-        try:
-            prepared.append(prepare(task, trace))
-            check_row(prepared[-1].spec)
-        except InvalidArgument as error:
-            if not is_bulk:
-                raise
-            raise type(error)(f"tasks[{index}].{error}", field=f"tasks[{index}].{error.field}") from None
+def _validated(task: NewTask[Any], trace: Mapping[str, str] | None, index: int | None) -> Prepared:
+    """Validates the task while its transaction can still roll back."""
+    try:
+        prepared = prepare(task, trace)
+        check_row(prepared.spec)
+    except InvalidArgument as error:
+        if index is None:
+            raise
+        raise type(error)(f"tasks[{index}].{error}", field=f"tasks[{index}].{error.field}") from None
     return prepared
 
 
@@ -96,8 +111,7 @@ async def _require_transaction(writer: Writer, task: NewTask[Any]) -> None:
         )
 
 
-async def _write(writer: Writer, prepared: list[Prepared]) -> list[str]:
-    specs = [each.spec for each in prepared]
+async def _write(writer: Writer, specs: list[task_pb.TaskSpec]) -> list[str]:
     rows = [to_row(spec) for spec in specs]
     uids = [row.uid for row in rows]
     if (test_queue := _intercept.current) is None:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from penstock import _outgoing
 from penstock._client import Client
 from penstock._defaults import default_client
 from penstock._files.channel import ClientChannel
+from penstock._files.models import File
 from penstock._files.sources import Source, add_files, check_paths
 from penstock._files.upload import Uploads
 from penstock._modes.mode import Mode
@@ -38,18 +38,42 @@ def prepare(task: NewTask[Any], trace: Mapping[str, str] | None) -> Prepared:
     return Prepared(spec, sources or (), task._client)
 
 
-@contextlib.asynccontextmanager
-async def uploading(tasks: Sequence[Prepared], mode: Mode) -> AsyncIterator[None]:
-    """Adds the files to the specs, and aborts the uploads if the block fails."""
-    async with contextlib.AsyncExitStack() as stack:
-        for spec, sources, client in tasks:
-            if sources:
-                uploads = Uploads(ClientChannel((client or default_client())._core, mode), _KEEP_FOR)
-                await stack.enter_async_context(uploads)
-                add_files(spec, await uploads.store_all(spec.queue, sources))
-        yield
+class LastingUploads:
+    """Uploads the files of prepared tasks. As a context manager, it aborts the uploads if its block fails."""
+
+    def __init__(self, mode: Mode) -> None:
+        self._mode = mode
+        self._by_client: dict[Client, Uploads[ClientChannel]] = {}
+        self._files: list[tuple[task_pb.TaskSpec, list[File]]] = []
+
+    async def __aenter__(self) -> LastingUploads:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *error: object) -> None:
+        for uploads in self._by_client.values():
+            await uploads.__aexit__(kind, *error)
+
+    async def add(self, task: Prepared) -> None:
+        """Reads the sources at once."""
+        if not task.sources:
+            return
+        client = task.client or default_client()
+        if client not in self._by_client:
+            self._by_client[client] = Uploads(ClientChannel(client._core, self._mode), _KEEP_FOR)
+        files: list[File] = []
+        self._files.append((task.spec, files))
+        for source in task.sources:
+            await self._by_client[client].add(task.spec.queue, source, files)
+
+    async def settle(self) -> None:
+        """Adds the files to the specs."""
+        for uploads in self._by_client.values():
+            await uploads.settle()
+        for spec, files in self._files:
+            add_files(spec, files)
 
 
-async def upload(tasks: Sequence[Prepared], mode: Mode) -> None:
-    async with uploading(tasks, mode):
-        pass
+async def upload(task: Prepared, mode: Mode) -> None:
+    async with LastingUploads(mode) as uploads:
+        await uploads.add(task)
+        await uploads.settle()

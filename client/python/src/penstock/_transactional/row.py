@@ -32,7 +32,7 @@ def outbox_row(task: NewTask[Any]) -> OutboxRow:
     """The row that `enqueue_in` would insert, for other drivers. It uploads the task's files."""
     prepared = prepare(require_new_task(task), _tracing.current_headers() if _tracing.enabled else None)
     check_row(prepared.spec)
-    block_on(upload([prepared], BLOCKING))
+    block_on(upload(prepared, BLOCKING))
     return to_row(prepared.spec)
 
 

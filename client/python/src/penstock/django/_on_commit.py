@@ -50,7 +50,7 @@ def enqueue_on_commit(task: NewTask[Any], *, using: str | None = None, robust: b
     # An invalid task fails while the transaction can still roll back.
     if task.options.get("files"):
         prepared = prepare(task, _tracing.current_headers() if _tracing.enabled else None)
-        block_on(upload([prepared], BLOCKING))
+        block_on(upload(prepared, BLOCKING))
         enqueue = functools.partial(enqueue_committed, task._client, prepared.spec, robust)
     else:
         task.write()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import datetime
 import secrets
 import threading
@@ -13,7 +12,7 @@ from urllib.parse import quote
 
 from google.protobuf.message import Message
 
-from penstock._files.sources import FILES_MAX, check_file_name
+from penstock._files.sources import FILES_MAX
 from penstock._proto import file_service_pb2 as pb
 from penstock._proto import task_pb2 as task_pb
 from penstock.errors import FailedPrecondition, InvalidArgument, NotFound
@@ -140,8 +139,10 @@ class MemoryFiles:
 def create_link(request: pb.CreateFileLinkRequest, find: FindTask, now: datetime.datetime) -> pb.CreateFileLinkResponse:
     """The URL identifies the file, but no server has it."""
     task = find(request.task_id)
-    with contextlib.suppress(FailedPrecondition):  # the task may still attach it
-        _by_name(task, request.name, request.input)
+    if request.input:
+        _by_name(task, request.name, input=True)
+    elif task.HasField("end_time") and all(file.name != request.name for file in task.files):
+        raise NotFound(f"task {task.task_id} has no output file {request.name!r}; for an input, pass input=True")
     lifetime = request.lifetime.ToTimedelta() if request.HasField("lifetime") else _LINK_LIFETIME
     if not datetime.timedelta(seconds=1) <= lifetime <= datetime.timedelta(days=30):
         raise InvalidArgument(f"lifetime: must be from 1 s to 30 days, got {lifetime}", field="lifetime")
@@ -157,7 +158,7 @@ def _inputs(task: task_pb.Task) -> Iterable[task_pb.TaskFile]:
 
 def _by_name(task: task_pb.Task, name: str, input: bool) -> task_pb.TaskFile:
     files = {file.name: file for file in (*_inputs(task), *(() if input else task.files))}
-    if check_file_name(name, "name") in files:
+    if name in files:
         return files[name]
     if not input and not task.HasField("end_time"):
         raise FailedPrecondition(

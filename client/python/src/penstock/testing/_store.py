@@ -95,7 +95,7 @@ class Store(MemorySteps):
             self.files.claim(spec.files)
         with self._lock:
             results = [self._add(spec) for spec in specs]
-            self._uids.update(zip(uids, (result.task_id for result in results), strict=False))
+            self._uids.update(zip(map(_plain_uid, uids), (result.task_id for result in results), strict=False))
         return results
 
     def _add(self, spec: pb.TaskSpec) -> service_pb.EnqueueResult:
@@ -154,7 +154,7 @@ class Store(MemorySteps):
             return list(self._tasks.values())
 
     def get(self, task_id: str) -> pb.Task:
-        task_id = self._uids.get(task_id.lower(), task_id)
+        task_id = self._uids.get(_plain_uid(task_id), task_id)
         if task_id not in self._tasks:
             raise NotFound(f"this TestQueue has no task {task_id!r}")
         return self._tasks[task_id]
@@ -275,6 +275,10 @@ class Store(MemorySteps):
         self._checkpoints[run.task_id], run.checkpoint = checkpoint, checkpoint.data
         self.outputs[run.task_id].keep_items()
         self.files.on_checkpoint(run.task_id)
+
+
+def _plain_uid(uid: str) -> str:
+    return uid.lower().replace("-", "")
 
 
 def _unique_key(spec: pb.TaskSpec) -> _UniqueKey:
