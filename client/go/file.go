@@ -103,6 +103,15 @@ type pendingUpload struct {
 
 func needsUpload(file *pb.TaskFile) bool { return file.FileId == "" }
 
+// checksumsOf returns those of a task's files by name.
+func checksumsOf(spec *pb.TaskSpec) map[string]string {
+	checksums := make(map[string]string, len(spec.Files))
+	for _, file := range spec.Files {
+		checksums[file.Name] = file.Sha256
+	}
+	return checksums
+}
+
 // hasFiles also considers the steps of a graph.
 func hasFiles(spec *pb.TaskSpec) bool {
 	return len(spec.GetFiles()) > 0 || slices.ContainsFunc(spec.GetWorkflow().GetSteps(), func(step *pb.WorkflowStep) bool { return hasFiles(step.GetTask()) })

@@ -28,11 +28,9 @@ func (c *Client) newUploader(keepFor time.Duration) *files.Uploader {
 
 // uploadFiles completes the files of specs, which were made of tasks. It checks all tasks and sources before it sends anything.
 func uploadFiles(ctx context.Context, uploader *files.Uploader, tasks []NewTask, specs []*pb.TaskSpec) error {
-	type job struct {
-		task, at int
-		*pendingUpload
-	}
-	var jobs []job
+	type place struct{ task, file int }
+	var jobs []files.Job
+	var places []place
 	for i, task := range tasks {
 		for _, option := range task.Options {
 			if option.upload == nil {
@@ -41,7 +39,8 @@ func uploadFiles(ctx context.Context, uploader *files.Uploader, tasks []NewTask,
 			if err := option.upload.content.Check(); err != nil {
 				return ofTask(fileError(&files.SourceError{Name: option.upload.file.Name, Err: err}), i)
 			}
-			jobs = append(jobs, job{i, slices.Index(specs[i].Files, option.upload.file), option.upload})
+			jobs = append(jobs, files.Job{Queue: specs[i].Queue, File: option.upload.file, Source: option.upload.content})
+			places = append(places, place{i, slices.Index(specs[i].Files, option.upload.file)})
 		}
 	}
 	if len(jobs) == 0 {
@@ -52,18 +51,17 @@ func uploadFiles(ctx context.Context, uploader *files.Uploader, tasks []NewTask,
 			return ofTask(err, i)
 		}
 	}
-	for _, job := range jobs {
-		spec := specs[job.task]
-		file, err := uploader.Upload(ctx, spec.Queue, job.file, job.content)
-		switch _, ofSource := err.(*files.SourceError); {
-		case ofSource && ctx.Err() != nil:
-			return fromStatus(status.Error(status.FromContextError(ctx.Err()).Code(), err.Error()))
-		case ofSource:
-			return ofTask(fileError(err), job.task)
-		case err != nil:
-			return err
-		}
-		spec.Files[job.at] = file
+	failed, err := uploader.UploadAll(ctx, jobs)
+	switch _, ofSource := err.(*files.SourceError); {
+	case ofSource && ctx.Err() != nil:
+		return fromStatus(status.Error(status.FromContextError(ctx.Err()).Code(), err.Error()))
+	case ofSource:
+		return ofTask(fileError(err), places[failed].task)
+	case err != nil:
+		return err
+	}
+	for i, at := range places {
+		specs[at.task].Files[at.file] = jobs[i].File
 	}
 	return nil
 }

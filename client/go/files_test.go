@@ -42,6 +42,13 @@ func renderReport(ctx context.Context, task *penstock.Task, title string) (penst
 	return task.Attach(ctx, "report.html", penstock.FromReader(&report))
 }
 
+func attachRendered(ctx context.Context, task *penstock.Task, title string, rows io.Reader) (penstock.File, error) {
+	reader, writer := io.Pipe()
+	defer reader.Close() // ends the goroutine after a failure
+	go func() { writer.CloseWithError(render(writer, title, rows)) }()
+	return task.Attach(ctx, "report.html", penstock.FromReader(reader))
+}
+
 func serveReport(w http.ResponseWriter, r *http.Request, client *penstock.Client, id string) {
 	report, err := client.OpenFile(r.Context(), id, "report.html")
 	if err != nil {
@@ -183,9 +190,34 @@ func TestFilesOfAFailedAttemptNeedALaterCheckpoint(t *testing.T) {
 	})
 }
 
+func TestFilesDistinguishAFollowUpTaskFromTheRepeatOfAStoredOne(t *testing.T) {
+	queue, worker := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true}), penstock.NewWorker(penstock.WorkerOptions{})
+	RenderReport.Handle(worker, renderReport)
+	penstock.Handle(worker, "split", func(ctx context.Context, task *penstock.Task, _ none) (none, error) {
+		rows, err := task.Attach(ctx, fmt.Sprint(task.Attempt), penstock.FromBytes(fmt.Append(nil, task.Attempt)))
+		if err := errors.Join(err, task.EnqueueTask(RenderReport.With("", penstock.WithFile("rows.csv", rows)))); err != nil {
+			return none{}, err
+		}
+		if resumed, err := task.LoadCheckpoint(new(int)); resumed {
+			return none{}, err
+		}
+		return none{}, errors.Join(task.SaveCheckpoint(1), io.EOF)
+	})
+	queue.Work(worker)
+	must(queue.Client().Enqueue(t.Context(), "reports", "split", nil))(t)
+	if got := queue.Enqueued(); len(got) != 3 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestFilesErrorsThatARetryCannotFixRejectTheTask(t *testing.T) {
 	huge := writeRows(t, "")
 	must(0, os.Truncate(huge, 256<<20+1))(t) // sparse
+	unawaited := func(ctx context.Context, task *penstock.Task, name string) (any, error) {
+		reader, writer := io.Pipe()
+		go func() { _, err := task.Attach(ctx, name, penstock.FromReader(reader)); reader.CloseWithError(err) }()
+		return writer.Write([]byte("x"))
+	}
 	mistakes := map[string]func(context.Context, *penstock.Task) (any, error){
 		"no input file": func(ctx context.Context, task *penstock.Task) (any, error) { return task.Open(ctx, "other") },
 		"a file name":   func(ctx context.Context, task *penstock.Task) (any, error) { return task.Attach(ctx, "a/b", someBytes) },
@@ -194,6 +226,14 @@ func TestFilesErrorsThatARetryCannotFixRejectTheTask(t *testing.T) {
 		},
 		"pass the returned File": func(_ context.Context, task *penstock.Task) (any, error) {
 			return nil, task.EnqueueTask(RenderReport.With("", penstock.WithFile("a", someBytes)))
+		},
+		`Attach of "late"`: func(ctx context.Context, task *penstock.Task) (any, error) { return unawaited(ctx, task, "late") },
+		`Attach of "step"`: func(ctx context.Context, task *penstock.Task) (any, error) {
+			body := func(ctx context.Context) (any, error) { return unawaited(ctx, task, "step") }
+			return penstock.Step(ctx, "step", body, penstock.RunOptions{Timeout: time.Hour})
+		},
+		"also pass it with penstock.WithFile": func(ctx context.Context, task *penstock.Task) (any, error) {
+			return task.OpenFile(ctx, penstock.File{FileID: strings.Repeat("0", 32)})
 		},
 		"as a file with Task.Attach": func(context.Context, *penstock.Task) (any, error) { return make([]byte, 2<<20), nil },
 	}
@@ -254,6 +294,9 @@ func TestFilesAreRefusedBeforeAnythingIsRead(t *testing.T) {
 	defer func() { must(0, written.Close())(t) }()
 	must(written.WriteString("x"))(t)
 	refuses("seek to the start", enqueue(penstock.WithFile("a", penstock.FromReader(written))))
+	shared := strings.NewReader("x")
+	_, twice := RenderReport.Enqueue(ctx, client, "", penstock.WithFile("a", penstock.FromReader(shared)), penstock.WithFile("b", penstock.FromReader(shared)))
+	refuses("seek to the start", twice)
 	refuses("priority", enqueue(penstock.Priority(10)))
 	_, err := client.Update(ctx, "id", file)
 	refuses("cannot be updated", err)
@@ -307,17 +350,6 @@ func TestFilesPassOnThePanicOfAReader(t *testing.T) {
 		}
 	}()
 	must(attempt.Task.Attach(attempt.Context, "a", penstock.FromReader(readerFunc(func() { panic("broken") }))))(t)
-}
-
-func TestFilesAboveTheLimitFailAtOnceIfTheirReaderHasASize(t *testing.T) {
-	huge := writeRows(t, "")
-	must(0, os.Truncate(huge, 256<<20+1))(t) // sparse
-	reader := must(os.Open(huge))(t)
-	defer func() { must(0, reader.Close())(t) }()
-	_, err := RenderReport.Enqueue(t.Context(), penstocktest.Start(t).Client(), "", penstock.WithFile("a", penstock.FromReader(reader)))
-	if read := must(reader.Seek(0, io.SeekCurrent))(t); err == nil || !strings.Contains(err.Error(), "limits.file") || read > 64<<10 {
-		t.Errorf("got %v after %d bytes", err, read)
-	}
 }
 
 func TestFilesHaveLinksBeforeTheirTaskHasRun(t *testing.T) {
@@ -399,6 +431,9 @@ func TestFilesWorkInAFakeAttemptUntilItIsCancelled(t *testing.T) {
 	want := fmt.Sprintf(`{"name":"report.html","content_type":%q,"size":6,"sha256":%q,"file_id":%q}`, report.ContentType, report.SHA256, report.FileID)
 	if got := attempt.Reported().Files; len(got) != 1 || string(got["report.html"]) != "Marchx" || string(must(json.Marshal(report))(t)) != want {
 		t.Errorf("got %q and %+v", got, report)
+	}
+	if piped := must(attachRendered(attempt.Context, attempt.Task, "March", strings.NewReader("x")))(t); piped.SHA256 != report.SHA256 {
+		t.Errorf("through a pipe: got %+v", piped)
 	}
 	attempt.Cancel(penstock.ErrLeaseLost)
 	if _, err := attempt.Task.Attach(attempt.Context, "late", someBytes); err != penstock.ErrLeaseLost {

@@ -16,6 +16,8 @@ var errRunEnded = &Error{Message: "the attempt has ended; emit output, use files
 // runReports are the output and costs of a run. They use their own RPCs, and must reach the broker before the outcome.
 type runReports struct {
 	output atomic.Pointer[runOutput] // nil until the first Emit; set under mu and the worker's lock
+	// attaching has each running call of Attach as an *attachCall key. It is nil until the first one.
+	attaching atomic.Pointer[sync.Map]
 
 	mu    sync.Mutex
 	costs *costReporter // nil until the first ReportCost
@@ -55,6 +57,9 @@ func (w *Worker) abortReports(run *session.Run, reason session.Reason) {
 
 // flushReports waits while the run has its lease, and returns the error that decides the outcome.
 func (t *Task) flushReports(returned error) error {
+	if returned == nil && t.context().reports.attaching.Load() != nil {
+		returned = t.checkAttached(nil)
+	}
 	stream, costs := t.context().reports.end(errRunEnded)
 	if costs != nil {
 		costs.sending.Wait()

@@ -215,7 +215,9 @@ func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Dura
 				failure.err = &panicError{message: panicText(failure.thrown), stack: string(debug.Stack())}
 			}
 		}()
-		value, failure.err = body(ctx)
+		if value, failure.err = body(ctx); failure.err == nil && s.task.context().reports.attaching.Load() != nil {
+			failure.err = s.task.checkAttached(s.journal.BodyOf(ctx))
+		}
 	})
 	select {
 	case <-running.Done:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -321,7 +322,8 @@ func (t *Task) dropRepeats() {
 // isRepeat ignores headers and times, which may differ in each attempt.
 func isRepeat(spec, stored *pb.TaskSpec) bool {
 	return spec.Queue == stored.Queue && spec.Type == stored.Type && slices.Equal(spec.Payload, stored.Payload) &&
-		spec.Key == stored.Key && spec.Group == stored.Group && spec.UniqueKey.GetKey() == stored.UniqueKey.GetKey()
+		spec.Key == stored.Key && spec.Group == stored.Group && spec.UniqueKey.GetKey() == stored.UniqueKey.GetKey() &&
+		maps.Equal(checksumsOf(spec), checksumsOf(stored))
 }
 
 type taskKey struct{}

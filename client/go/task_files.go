@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/files"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
@@ -41,6 +43,8 @@ func (t *Task) OpenFile(ctx context.Context, file File) (*FileReader, error) {
 	reader, err := openFile(ctx, t.fileCall, &pb.ReadFileRequest{TaskId: t.ID, FencingToken: t.FencingToken, FileId: file.FileID})
 	if err == nil { // the task may have the same content under several names
 		reader.Name, reader.ContentType = file.Name, file.ContentType
+	} else if e, ok := err.(*Error); ok && e.kind == ErrNotFound {
+		e.Message += "; a File in a payload is not enough, so also pass it with penstock.WithFile"
 	}
 	return reader, err
 }
@@ -65,12 +69,17 @@ func (t *Task) DownloadFileTo(ctx context.Context, file File, path string) error
 
 // Attach stores an output file, which is published when the task completes. It replaces an earlier one with the same name.
 // If the attempt does not complete, the file is dropped, unless its Step or a later checkpoint was stored. Inside a Step,
-// pass the body's context. Returning the error for an invalid name or an oversized file rejects the task.
+// pass the body's context. Returning the error for an invalid name or an oversized file rejects the task. So does a handler
+// or body that returns without an error while one of its calls of Attach is still running.
 func (t *Task) Attach(ctx context.Context, name string, source FileSource) (File, error) {
 	file, content, err := describeFile(name, source)
 	if err != nil {
 		return File{}, rejecting(invalid("files", "%v", err))
 	}
+	attaching, call := &t.context().reports.attaching, &attachCall{ctx, name}
+	attaching.CompareAndSwap(nil, &sync.Map{})
+	attaching.Load().Store(call, nil)
+	defer attaching.Load().Delete(call)
 	uploader := files.Uploader{Call: t.fileCall, TaskID: t.ID, FencingToken: t.FencingToken}
 	if content != nil {
 		if err := content.Check(); err != nil {
@@ -87,6 +96,21 @@ func (t *Task) Attach(ctx context.Context, name string, source FileSource) (File
 		return File{}, cmp.Or(context.Cause(ctx), fileError(err))
 	}
 	return fileOf(file), nil
+}
+
+type attachCall struct {
+	ctx  context.Context
+	name string
+}
+
+// checkAttached fails if a step's body, or with nil the handler, would lose a file by ending now. It ignores cancelled calls.
+func (t *Task) checkAttached(body *durable.Body) error {
+	for key := range t.context().reports.attaching.Load().Range {
+		if call := key.(*attachCall); call.ctx.Err() == nil && (body == nil || t.journal().BodyOf(call.ctx) == body) {
+			return rejecting(invalid("files", "the handler or step returned while Attach of %q was running; wait for Attach, and with an io.Pipe, move the writer to the goroutine", call.name))
+		}
+	}
+	return nil
 }
 
 func (t *Task) attach(ctx context.Context, file *pb.TaskFile) (err error) {

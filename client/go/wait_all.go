@@ -63,7 +63,9 @@ func (c *Client) waitTasks(ctx context.Context, ids []string, settle func(int, *
 		for _, i := range window {
 			request.TaskIds = append(request.TaskIds, ids[i])
 		}
-		subject := func() string { return fmt.Sprintf("%d tasks, including task %s", len(ids), request.TaskIds[0]) }
+		subject := func() string {
+			return fmt.Sprintf("%d tasks, of which %d are known to be finished", len(ids), next-len(window))
+		}
 		if err := c.longCall(ctx, "TaskService/WaitTasks", request, response, subject); err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ func sourceOf(source object) penstock.FileSource {
 	case source["path"] != nil:
 		upload = penstock.FromPath(text(source, "path"))
 	case source["reader"] != nil:
-		upload = penstock.FromReader(bytes.NewBuffer(bytesOf(source["reader"])))
+		upload = penstock.FromReader(io.MultiReader(bytes.NewReader(bytesOf(source["reader"])))) // hides the size
 	default:
 		upload = penstock.FromBytes(get(source, "data", []byte(nil)))
 	}

@@ -85,6 +85,12 @@ func (c *Call) HasStartedBody() bool { return c.body != nil }
 // IsInBody reports whether a context is that of a body.
 func (j *Journal) IsInBody(ctx context.Context) bool { return ctx.Value(bodyKey{j}) != nil }
 
+// BodyOf returns the body of a context, or nil.
+func (j *Journal) BodyOf(ctx context.Context) *Body {
+	body, _ := ctx.Value(bodyKey{j}).(*Body)
+	return body
+}
+
 // End rejects further output and follow-up tasks from a body that has returned or timed out. It returns the tasks so far,
 // and whether the body's outcome may be stored.
 func (b *Body) End() (followUps []*pb.TaskSpec, valid bool) {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -131,6 +132,51 @@ func TestATruncatedSourceIsAborted(t *testing.T) {
 	}
 }
 
+func TestAStandardReaderHasASizeHintAndIsRewoundAfterAFailure(t *testing.T) {
+	reader, hint, tooLarge := bytes.NewReader(randomBytes(3*ChunkBytes)), uint64(0), errors.New("too large")
+	uploader := Uploader{Call: func(_ context.Context, _ string, request, _ proto.Message) error {
+		hint = request.(*pb.UploadFileRequest).SizeHint
+		return tooLarge
+	}}
+	_, readErr := reader.ReadByte()
+	_, err := uploader.Upload(t.Context(), "q", &pb.TaskFile{Name: "a"}, &Stream{Reader: reader})
+	if readErr != nil || err != tooLarge || hint != 3*ChunkBytes-1 || reader.Len() != 3*ChunkBytes-1 {
+		t.Errorf("got %v, %v, a hint of %d and %d unread bytes", readErr, err, hint, reader.Len())
+	}
+}
+
+func TestSmallFilesAreSentConcurrentlyAndAllAreAborted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sent, aborted atomic.Int32
+		release, full, jobs := make(chan struct{}), errors.New("full"), make([]Job, 3*partsInFlight)
+		for i := range jobs {
+			jobs[i] = Job{"q", &pb.TaskFile{Name: fmt.Sprint(i)}, Bytes("x")}
+		}
+		uploader := Uploader{Call: func(_ context.Context, _ string, request, _ proto.Message) error {
+			part, ok := request.(*pb.UploadFileRequest)
+			if !ok {
+				aborted.Add(1)
+				return nil
+			}
+			sent.Add(1)
+			if <-release; part.Name == "3" {
+				return full
+			}
+			return nil
+		}}
+		go func() {
+			defer close(release)
+			if synctest.Wait(); sent.Load() != partsInFlight {
+				t.Errorf("%d files are in flight", sent.Load())
+			}
+		}()
+		failed, err := uploader.UploadAll(t.Context(), jobs)
+		if uploader.Abort(t.Context()); failed != 3 || err != full || aborted.Load() != sent.Load()-1 {
+			t.Errorf("job %d failed with %v; %d were sent and %d aborted", failed, err, sent.Load(), aborted.Load())
+		}
+	})
+}
+
 func TestAPathMayBeAPipe(t *testing.T) {
 	reader, writer, err := os.Pipe()
 	if err != nil {
@@ -148,14 +194,14 @@ func TestAPathMayBeAPipe(t *testing.T) {
 	}
 }
 
-func TestAPathThatShrinksIsNotStored(t *testing.T) {
+func TestAPathThatChangesIsNotStored(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a")
 	if err := os.WriteFile(path, randomBytes(20*ChunkBytes), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	broker := &fakeBroker{onPart: func(*pb.UploadFileRequest) error { return os.Truncate(path, 0) }}
 	uploader := Uploader{Call: broker.call}
-	if _, err := uploader.Upload(t.Context(), "q", &pb.TaskFile{Name: "a"}, Path(path)); err == nil || !strings.Contains(err.Error(), "shrank") || broker.file.Sha256 != "" {
+	if _, err := uploader.Upload(t.Context(), "q", &pb.TaskFile{Name: "a"}, Path(path)); err == nil || !strings.Contains(err.Error(), "changed while") || broker.file.Sha256 != "" {
 		t.Errorf("got %v for %v", err, broker.file)
 	}
 }

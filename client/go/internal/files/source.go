@@ -66,7 +66,7 @@ func (p Path) Open() (io.ReadCloser, int64, error) {
 	if err != nil {
 		return nil, 0, errors.Join(err, file.Close())
 	}
-	return openedPath{file, info.Size()}, info.Size(), nil
+	return openedPath{file, info}, info.Size(), nil
 }
 
 func (p Path) copyTo(writer io.Writer) error {
@@ -78,23 +78,23 @@ func (p Path) copyTo(writer io.Writer) error {
 	return errors.Join(err, file.Close())
 }
 
-// An openedPath fails at its end if the file has shrunk, which would otherwise look like complete content.
+// An openedPath fails at its end if the file has changed, because a mixture or a prefix would look like complete content.
 type openedPath struct {
-	file *os.File
-	size int64
+	file   *os.File
+	opened os.FileInfo
 }
 
 func (o openedPath) Read(into []byte) (int, error) {
 	count, err := o.file.Read(into)
-	if err != io.EOF {
+	if err != io.EOF || o.opened.Size() == 0 { // such as a file in /proc
 		return count, err
 	}
 	info, err := o.file.Stat()
 	if err != nil {
 		return count, err
 	}
-	if info.Size() < o.size {
-		return count, fmt.Errorf("%s shrank from %d to %d bytes during the upload", o.file.Name(), o.size, info.Size())
+	if info.Size() != o.opened.Size() || !info.ModTime().Equal(o.opened.ModTime()) {
+		return count, fmt.Errorf("%s changed while it was read; finish writing it first, or pass a copy", o.file.Name())
 	}
 	return count, io.EOF
 }
@@ -155,9 +155,27 @@ func extent(reader io.Reader) (position, size int64) {
 
 // Open implements Source. Closing the result leaves the application's reader open.
 func (s *Stream) Open() (io.ReadCloser, int64, error) {
+	if err := s.Check(); err != nil { // an earlier file of the call may have the same reader
+		return nil, 0, err
+	}
 	if s.opened.Swap(true) {
 		return nil, 0, errOpened
 	}
 	position, size := extent(s.Reader)
-	return io.NopCloser(s.Reader), size - position, nil
+	return openedStream{s.Reader, position}, size - position, nil
+}
+
+type openedStream struct {
+	io.Reader
+	start int64
+}
+
+// Close rewinds a standard reader after a partial read, so that a retry does not store only the remainder.
+func (o openedStream) Close() (err error) {
+	if seeker, ok := o.Reader.(io.Seeker); ok {
+		if position, size := extent(o.Reader); position < size {
+			_, err = seeker.Seek(o.start, io.SeekStart)
+		}
+	}
+	return err
 }

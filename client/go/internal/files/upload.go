@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -20,7 +21,7 @@ const (
 	abortTimeout  = 2 * time.Second
 )
 
-// An Uploader makes the uploads of one library call. It is not safe for concurrent use.
+// An Uploader makes the uploads of one library call. It must not be copied, and is not safe for concurrent use.
 type Uploader struct {
 	Call    Call
 	KeepFor time.Duration // 0 for the broker's default
@@ -28,6 +29,7 @@ type Uploader struct {
 	TaskID       string
 	FencingToken uint64
 
+	mu      sync.Mutex // for the goroutines of UploadAll
 	started []*pb.AbortUploadRequest
 }
 
@@ -46,9 +48,59 @@ func (u *Uploader) Abort(ctx context.Context) {
 	u.started = nil
 }
 
-// Upload reads a source once, and returns the complete file. `file` has its name and content type.
+// A Job is one file of UploadAll.
+type Job struct {
+	Queue  string
+	File   *pb.TaskFile // its name and content type, and the complete file after the upload
+	Source Source
+}
+
+// Upload returns the complete file. `file` has its name and content type.
 func (u *Uploader) Upload(ctx context.Context, queue string, file *pb.TaskFile, source Source) (*pb.TaskFile, error) {
-	content, sizeHint, err := source.Open()
+	last, err := u.sendAllButLast(ctx, Job{queue, file, source})
+	if err != nil {
+		return nil, err
+	}
+	response, err := u.send(ctx, last)
+	return response.File, err
+}
+
+// UploadAll reads the sources in order, but does not wait for the last response of a file before it reads the next one. It
+// returns the index of the first job that has failed.
+func (u *Uploader) UploadAll(ctx context.Context, jobs []Job) (int, error) {
+	var sending sync.WaitGroup
+	var failed atomic.Bool
+	failures, slots := make([]error, len(jobs)), make(chan struct{}, partsInFlight)
+	for i := range jobs {
+		if slots <- struct{}{}; failed.Load() {
+			break
+		}
+		last, err := u.sendAllButLast(ctx, jobs[i])
+		if err != nil {
+			failures[i] = err
+			break
+		}
+		sending.Go(func() {
+			response, err := u.send(ctx, last)
+			if jobs[i].File, failures[i] = response.File, err; err != nil {
+				failed.Store(true)
+			}
+			<-slots
+		})
+	}
+	sending.Wait()
+	for i, err := range failures {
+		if err != nil {
+			return i, err
+		}
+	}
+	return 0, nil
+}
+
+// sendAllButLast reads a source once, and returns the request that completes its file.
+func (u *Uploader) sendAllButLast(ctx context.Context, job Job) (*pb.UploadFileRequest, error) {
+	queue, file := job.Queue, job.File
+	content, sizeHint, err := job.Source.Open()
 	if err != nil {
 		return nil, &SourceError{file.Name, err}
 	}
@@ -81,25 +133,26 @@ func (u *Uploader) Upload(ctx context.Context, queue string, file *pb.TaskFile, 
 		return nil, err
 	}
 	request.SizeHint = uint64(max(sizeHint, 0))
+	if request.Sha256 != "" {
+		return request, nil
+	}
 	response, err := u.send(ctx, request)
 	if err != nil {
 		return nil, err
 	}
 	fileID = response.File.GetFileId()
-	u.started = append(u.started, &pb.AbortUploadRequest{Queue: queue, FileId: fileID})
-	if request.Sha256 != "" {
-		return response.File, nil
-	}
-	if request, err = u.sendUntilLast(ctx, max(int(response.PartSize), ChunkBytes), next); err != nil {
-		return nil, err
-	}
-	response, err = u.send(ctx, request)
-	return response.File, err
+	return u.sendUntilLast(ctx, max(int(response.PartSize), ChunkBytes), next)
 }
 
 func (u *Uploader) send(ctx context.Context, request *pb.UploadFileRequest) (*pb.UploadFileResponse, error) {
 	response := &pb.UploadFileResponse{}
-	return response, u.Call(ctx, "FileService/UploadFile", request, response)
+	err := u.Call(ctx, "FileService/UploadFile", request, response)
+	if err == nil && request.FileId == "" {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.started = append(u.started, &pb.AbortUploadRequest{Queue: request.Queue, FileId: response.File.GetFileId()})
+	}
+	return response, err
 }
 
 // sendUntilLast sends parts concurrently. It returns the last one unsent, once the broker has all others.
