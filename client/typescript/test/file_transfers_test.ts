@@ -97,7 +97,7 @@ test('an invalid name, source or task fails before anything is sent', async (t) 
     [{ first, second: new URL('https://example.invalid/a') }, /scheme 'file:'/],
     [{ first, second: 5 }, /must be a path/],
     [{ first, second: { source: first, type: 'a/b' } }, /unknown option/],
-    [['a.xml'], /sources by name/],
+    [['a.xml'], /sources by name.*got an array with 'a.xml'/],
     [new Map(), /sources by name/],
   ];
   for (const [files, message] of invalid)

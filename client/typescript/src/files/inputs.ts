@@ -39,7 +39,8 @@ export function entriesOf(files: unknown): [string, unknown][] {
   if (isRecord(files) && asStoredFile(files) === undefined && !(Symbol.asyncIterator in files))
     return Object.entries(files);
   const expected = "must be an object of sources by name, such as { 'report.xml': path }, or an array of TaskFiles";
-  throw invalidField('files', `${expected}, got ${shown(files)}`);
+  const other: unknown = Array.isArray(files) ? files.find((file) => !asStoredFile(file)) : undefined;
+  throw invalidField('files', `${expected}, got ${shown(files)}${other === undefined ? '' : ` with ${shown(other)}`}`);
 }
 
 /** For tasks that wait before their files are read. */
