@@ -8,7 +8,7 @@ import json
 import sqlite3
 import types
 import uuid
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import closing
 from datetime import UTC, datetime
 from typing import Any
@@ -236,10 +236,16 @@ def test_one_invalid_task_of_many_fails_before_the_first_insert(database: sqlite
 
 
 def test_many_rows_reach_postgresql_asynchronously(postgres: Postgres) -> None:
+    async def more() -> AsyncIterator[NewTask[int]]:
+        for number in range(2):
+            yield double.with_args(number)
+
     async def write() -> None:
         async with await psycopg.AsyncConnection.connect(postgres.url) as connection:
             await connection.execute(f"CREATE TEMPORARY TABLE penstock_outbox {COLUMNS}")
             uids = await penstock.aenqueue_all_in(connection, map(double.with_args, range(300)))
+            uids += await penstock.aenqueue_all_in(connection, more())
+            assert len(uids) == 302
             assert [row[0] async for row in await connection.execute("SELECT uid FROM penstock_outbox")] == uids
 
     asyncio.run(write())
@@ -266,3 +272,5 @@ def test_the_timeout_of_an_unrelayed_row_names_the_relay(
 ) -> None:
     with pytest.raises(penstock.errors.DeadlineExceeded, match="penstock-relay is running"):
         double.enqueue_in(database, 1).wait(0)
+    with pytest.raises(penstock.errors.DeadlineExceeded, match="penstock-relay is running"):
+        penstock.default_client().wait_all([double.enqueue_in(database, 1)], 0)

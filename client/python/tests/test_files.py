@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import hashlib
 import io
 import json
@@ -10,6 +11,7 @@ import sqlite3
 import threading
 import tracemalloc
 from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -82,7 +84,9 @@ def test_every_form_of_enqueue_uploads(penstock_broker: TestBroker, tmp_path: Pa
     task: NewTask = NewTask("q", "t", files={"in": b"data"})
     with Client(spool_dir=tmp_path) as client:
         ids = [client.submit(task).result(), str(client.enqueue_or_spool(task)), *client.enqueue_all([task] * 2)]
-        assert [client.open_file(each, "in").read() for each in (*ids, *asyncio.run(enqueue_async()))] == [b"data"] * 8
+        assert [client.open_file(each, "in", input=True).read() for each in (*ids, *asyncio.run(enqueue_async()))] == [
+            b"data"
+        ] * 8
 
 
 def test_a_task_with_files_is_not_spooled(tmp_path: Path) -> None:
@@ -141,7 +145,7 @@ def test_transfers_survive_a_restart(penstock_broker: TestBroker) -> None:
         yield LARGE
 
     task = default_client().enqueue("q", "t", files={"in": chunks()}, timeout=PATIENCE)
-    with task.open_file("in") as reader:
+    with task.open_file("in", input=True) as reader:
         penstock_broker.stop()
         penstock_broker.start()
         assert reader.read() == LARGE * 2
@@ -152,7 +156,9 @@ def test_memory_does_not_grow_with_the_size(penstock_broker: TestBroker, tmp_pat
         file.truncate(64 << 20)
     tracemalloc.start()
     try:
-        default_client().enqueue("q", "t", files={"in": tmp_path / "large"}).download("in", tmp_path / "copy")
+        default_client().enqueue("q", "t", files={"in": tmp_path / "large"}).download(
+            "in", tmp_path / "copy", input=True
+        )
         peak = tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()
@@ -192,6 +198,76 @@ def test_a_cancellation_ends_an_attach(penstock_broker: TestBroker) -> None:
         default_client().cancel(task)
         with pytest.raises(errors.TaskCancelled):
             task.wait(PATIENCE)
+
+
+@pytest.mark.parametrize("in_step", [False, True])
+def test_returning_during_an_attach_on_a_thread_rejects_the_task(in_step: bool, penstock_broker: TestBroker) -> None:
+    handlers, started, finished = penstock.Handlers("q"), threading.Event(), threading.Event()
+
+    def chunks() -> Iterator[bytes]:
+        started.set()
+        finished.wait(PATIENCE)
+        yield b"data"
+
+    @handlers.task
+    def hasty(context: Context) -> None:
+        def start() -> None:
+            pool.submit(contextvars.copy_context().run, context.attach, "out", chunks())
+            started.wait(PATIENCE)
+
+        context.step.run("start", start) if in_step else start()
+
+    with ThreadPoolExecutor() as pool, Worker(handlers):
+        try:
+            with pytest.raises(errors.TaskDead, match="rejected.*still attaching 'out'"):
+                hasty.enqueue().wait(PATIENCE)
+        finally:
+            finished.set()
+
+
+def test_an_attach_that_is_not_awaited_rejects_the_task(penstock_broker: TestBroker) -> None:
+    handlers, attaches = penstock.Handlers("q"), []
+
+    async def endless() -> AsyncIterator[bytes]:
+        await asyncio.Future()
+        yield b""
+
+    @handlers.task
+    async def hasty(context: Context) -> None:
+        attaches.append(asyncio.create_task(context.aattach("out", endless())))
+
+    @handlers.task
+    async def impatient(context: Context) -> None:
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(context.aattach("out", endless()), 0.001)
+
+    with Worker(handlers):
+        impatient.enqueue().wait(PATIENCE)
+        with pytest.raises(errors.TaskDead, match="rejected.*still attaching 'out'"):
+            hasty.enqueue().wait(PATIENCE)
+
+
+def test_a_cancellation_ends_an_async_attach_whose_reader_is_blocked(penstock_broker: TestBroker) -> None:
+    handlers, started, finished = penstock.Handlers("q"), threading.Event(), threading.Event()
+
+    def chunks() -> Iterator[bytes]:
+        started.set()
+        finished.wait()
+        yield b""
+
+    @handlers.task
+    async def stalled(context: Context) -> None:
+        await context.aattach("out", chunks())
+
+    with Worker(handlers):
+        try:
+            task = stalled.enqueue()
+            assert started.wait(PATIENCE)
+            default_client().cancel(task)
+            with pytest.raises(errors.TaskCancelled):
+                task.wait(PATIENCE)
+        finally:
+            finished.set()
 
 
 @tasks.task(processes=True, max_attempts=2, initial_backoff=0.001)
@@ -255,6 +331,22 @@ def test_the_children_of_a_map_share_a_file(penstock_broker: TestBroker) -> None
         assert "context.attach" in death_of(without_attach.enqueue())[1]
 
 
+def test_a_child_reads_its_argument_and_a_returned_file_is_passed_up(penstock_broker: TestBroker) -> None:
+    handlers = penstock.Handlers("q")
+
+    @handlers.task
+    def upper(context: Context, file: File) -> File:
+        return context.attach("out", context.open(file).read().upper())
+
+    @handlers.task
+    def parent(context: Context) -> File:
+        return context.step.call("upper", upper, context.files["in"])
+
+    with Worker(handlers):
+        task = parent.options(files={"in": b"data"}).enqueue()
+        assert task.open_file(task.wait(PATIENCE)).read() == task.open_file("out").read() == b"DATA"
+
+
 def test_an_outbox_row_refers_to_an_upload_that_outlasts_the_relay(penstock_broker: TestBroker) -> None:
     with closing(sqlite3.connect(":memory:")) as database:
         database.execute("CREATE TABLE penstock_outbox (uid, queue, type, payload, options)")
@@ -263,7 +355,7 @@ def test_an_outbox_row_refers_to_an_upload_that_outlasts_the_relay(penstock_brok
     penstock_broker.advance(6 * 86_400)
     client = default_client()
     response = client.call("TaskService/Enqueue", {"task": json.loads(options) | {"queue": "q", "type": "t"}})
-    assert client.open_file(response["result"]["taskId"], "in").read() == b"data"
+    assert client.open_file(response["result"]["taskId"], "in", input=True).read() == b"data"
 
 
 def test_the_cache_compares_the_content_of_files(penstock_broker: TestBroker) -> None:

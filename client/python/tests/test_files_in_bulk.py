@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing
@@ -22,19 +23,33 @@ def with_file(source: Any) -> NewTask:
     return NewTask("q", "t", files={"a": source})
 
 
-def test_a_generator_may_reuse_a_path_unless_the_call_is_atomic(penstock_queue: TestQueue, tmp_path: Path) -> None:
+def test_a_generator_may_reuse_a_path_and_close_a_file(penstock_queue: TestQueue, tmp_path: Path) -> None:
     def tasks() -> Iterator[NewTask]:
         for content in (b"0", b"1"):
             path.write_bytes(content)
             yield with_file(path)
+        with path.open("rb") as opened:
+            yield with_file(opened)
 
     client, path = default_client(), tmp_path / "rows"
     with closing(sqlite3.connect(":memory:")) as database:
-        ids = [*client.enqueue_all(tasks()), *penstock.enqueue_all_in(database, tasks())]
-    assert [task.open_file("a").read() for task in ids] == [b"0", b"1"] * 2
-    with pytest.raises(errors.InvalidArgument, match=r"tasks\[1\].files: .* has changed"):
-        client.enqueue_many(tasks())
-    assert len(client.enqueue_many(with_file(path) for _ in range(2))) == 2
+        ids: list[str] = [*client.enqueue_all(tasks()), *penstock.enqueue_all_in(database, tasks())]
+    ids += [*client.enqueue_many(tasks()), *asyncio.run(client.as_async().enqueue_many(tasks()))]
+    assert [client.open_file(task, "a", input=True).read() for task in ids] == [b"0", b"1", b"1"] * 4
+
+
+@pytest.mark.parametrize(
+    ("rest", "message"), [([NewTask("q", "t", priority=10)], r"tasks\[1\]"), ([NewTask("q", "t")] * 10_000, "10,000")]
+)
+def test_an_atomic_call_aborts_the_uploads_before_an_invalid_task(
+    rest: list[NewTask], message: str, penstock_broker: TestBroker
+) -> None:
+    client = default_client()
+    client.queues.create("q")
+    with pytest.raises(errors.InvalidArgument, match=message):
+        client.enqueue_many(iter([with_file(bytes(100_000)), *rest]))
+    until(lambda: client.queues.get("q").stats.stored_bytes == 0)
+    assert list(client.list()) == []
 
 
 @pytest.mark.parametrize("call", ["enqueue_many", "enqueue_all"])
@@ -54,8 +69,8 @@ def test_small_files_overlap_and_their_tasks_share_a_request(
         record(owner, name)
     monkeypatch.setattr("penstock._many.enqueue._UPLOAD_WAIT", float("inf"))
     ids = getattr(default_client(), call)(with_file(b"%d" % index) for index in range(20))
-    assert (events.index("receive"), events.count("add")) == (8, 1)
-    assert [int(task.open_file("a").read()) for task in ids] == list(range(20))
+    assert (events.index("receive"), events.count("add")) == (16, 1)
+    assert [int(task.open_file("a", input=True).read()) for task in ids] == list(range(20))
 
 
 @pytest.mark.parametrize(("content", "wait"), [(bytes(2 << 20), float("inf")), (b"", -1)], ids=["large", "slow"])
@@ -80,6 +95,6 @@ def test_exactly_the_tasks_before_a_failed_upload_are_stored(after: int, penstoc
             [*[with_file(b"data")] * 3, NewTask("full", "t", files={"a": bytes(2_000)}), *[later] * after]
         )
     assert raised.value.limit == "max_stored_bytes"
-    assert [task.open_file("a").read() for task in raised.value.stored] == [b"data"] * 3
+    assert [task.open_file("a", input=True).read() for task in raised.value.stored] == [b"data"] * 3
     assert [task.queue for task in client.list()] == ["q"] * 3
     until(lambda: all(queue.stats.stored_bytes == 0 for queue in client.queues.list() if queue.name != "q"))

@@ -46,7 +46,7 @@ def test_every_kind_of_source_arrives_intact(size: int, penstock_queue: TestQueu
         sources = [data, path, str(path), opened, Trickle(data), iter([data[:9], b"", data[9:]])]
         task = enqueue(**{str(index): source for index, source in enumerate(sources)})
         assert not opened.closed
-    assert [task.open_file(str(index)).read() == data for index in range(6)] == [True] * 6
+    assert [task.open_file(str(index), input=True).read() == data for index in range(6)] == [True] * 6
 
 
 def test_a_file_and_its_json_form_are_passed_on(penstock_queue: TestQueue) -> None:
@@ -117,18 +117,18 @@ def test_a_reader_must_be_rewound_after_a_failed_upload(penstock_queue: TestQueu
     with pytest.raises(errors.InvalidArgument, match=r"already been read.*seek\(0\)"):
         enqueue(a=reader)
     reader.seek(0)
-    assert enqueue(a=reader).open_file("a").read() == LARGE
+    assert enqueue(a=reader).open_file("a", input=True).read() == LARGE
 
 
 def test_the_reader_of_a_task_is_refused_at_its_end(penstock_queue: TestQueue) -> None:
     async def main() -> None:
         client = default_client().as_async()
-        async with await client.open_file(task, "a") as reader:
+        async with await client.open_file(task, "a", input=True) as reader:
             await reader.read()
             await client.enqueue("q", "t", files={"a": reader})
 
     task = enqueue(a=b"data")
-    with task.open_file("a") as reader:
+    with task.open_file("a", input=True) as reader:
         reader.read()
         with pytest.raises(errors.InvalidArgument, match="at its end"):
             enqueue(a=reader)
@@ -192,7 +192,7 @@ def test_middleware_runs_before_the_upload(penstock_queue: TestQueue, monkeypatc
 
     monkeypatch.setattr("penstock._outgoing._middleware", [replace])
     files = {"a": b"data"}
-    assert default_client().enqueue("q", "t", files=files).open_file("a").read() == b"changed"
+    assert default_client().enqueue("q", "t", files=files).open_file("a", input=True).read() == b"changed"
     assert files == {"a": b"data"}
 
 
@@ -201,41 +201,41 @@ def test_a_reader_can_seek(penstock_queue: TestQueue) -> None:
     with zipfile.ZipFile(archive, "w") as writer:
         writer.writestr("first", LARGE)
         writer.writestr("second", b"data")
-    with zipfile.ZipFile(enqueue(a=archive.getvalue()).open_file("a")) as reader:
+    with zipfile.ZipFile(enqueue(a=archive.getvalue()).open_file("a", input=True)) as reader:
         assert (reader.read("second"), reader.read("first")) == (b"data", LARGE)
 
 
 def test_a_download_replaces_its_path_only_if_it_is_intact(penstock_queue: TestQueue, tmp_path: Path) -> None:
     path, task = tmp_path / "copy", enqueue(a=LARGE)
     path.touch(0o600)
-    file = task.download("a", path)
+    file = task.download("a", path, input=True)
     assert (path.read_bytes(), path.stat().st_mode & 0o777) == (LARGE, 0o600)
     path.write_bytes(b"earlier")
     corrupt = enqueue(a=dataclasses.replace(file, sha256="0" * 64))
     with pytest.raises(errors.DataLoss):
-        corrupt.download("a", path)
+        corrupt.download("a", path, input=True)
     with pytest.raises(errors.DataLoss):
-        corrupt.open_file("a").read()
+        corrupt.open_file("a", input=True).read()
     assert (os.listdir(tmp_path), path.read_bytes()) == (["copy"], b"earlier")
     with pytest.raises(errors.InvalidArgument, match="is a directory"):
-        task.download("a", tmp_path)
+        task.download("a", tmp_path, input=True)
     for missing in (tmp_path / "no" / "copy", f"{tmp_path}/no/"):
         with pytest.raises(errors.InvalidArgument, match="directory '.*/no' does not exist"):
-            task.download("a", missing)
+            task.download("a", missing, input=True)
 
 
 def test_a_download_does_not_replace_a_pipe(penstock_queue: TestQueue, tmp_path: Path) -> None:
     os.mkfifo(pipe := tmp_path / "pipe")
     with open(os.open(pipe, os.O_RDONLY | os.O_NONBLOCK), "rb") as reader:
-        enqueue(a=b"data").download("a", pipe)
+        enqueue(a=b"data").download("a", pipe, input=True)
         assert reader.read() == b"data"
 
 
 def test_an_async_client_reads_in_chunks(penstock_queue: TestQueue, tmp_path: Path) -> None:
     async def main() -> list[bytes]:
         task = await default_client().as_async().enqueue("q", "t", files={"a": LARGE})
-        await task.download("a", tmp_path / "copy")
-        async with await task.open_file("a") as reader:
+        await task.download("a", tmp_path / "copy", input=True)
+        async with await task.open_file("a", input=True) as reader:
             return [await reader.read(3), *[chunk async for chunk in reader]]
 
     assert b"".join(asyncio.run(main())) == LARGE == (tmp_path / "copy").read_bytes()
@@ -246,7 +246,7 @@ def test_a_download_waits_for_a_stream_writer(penstock_queue: TestQueue) -> None
         near, far = socket.socketpair()
         (_, writer), (reader, other) = [await asyncio.open_connection(sock=each) for each in (near, far)]
         received = asyncio.create_task(reader.readexactly(len(LARGE)))
-        await default_client().as_async().download(task, "a", writer)
+        await default_client().as_async().download(task, "a", writer, input=True)
         assert writer.transport.get_write_buffer_size() <= writer.transport.get_write_buffer_limits()[1]
         assert await received == LARGE
         for each in (writer, other):
@@ -266,9 +266,9 @@ def test_a_completed_task_has_its_inputs_only_with_keep_input(penstock_queue: Te
     nothing = penstock.Handlers("q").task("files.nothing")(lambda: None)
     dropped, kept = (nothing.options(files={"a": b"data"}, keep_input=keep).enqueue() for keep in (False, True))
     penstock_queue.run_until_idle()
-    assert kept.open_file("a").read() == b"data"
+    assert kept.open_file("a", input=True).read() == b"data"
     with pytest.raises(errors.NotFound, match="keep_input"):
-        dropped.open_file("a")
+        dropped.open_file("a", input=True)
 
 
 def test_links_follow_the_rules_of_a_broker(penstock_queue: TestQueue) -> None:
@@ -288,6 +288,31 @@ def test_links_follow_the_rules_of_a_broker(penstock_queue: TestQueue) -> None:
     task.wait()
     with pytest.raises(errors.NotFound, match="input=True"):
         task.file_link("a")
+
+
+def test_a_link_to_a_file_selects_its_side(penstock_queue: TestQueue) -> None:
+    @penstock.Handlers("q").task("files.same-name")
+    def same_name(context: Context) -> None:
+        context.attach("a", b"output")
+
+    task = same_name.options(files={"a": b"input"}, keep_input=True).enqueue()
+    info = default_client().wait_task(task)
+    links = [task.file_link(file).url for file in (*info.input_files, *info.files)]
+    assert links == [task.file_link("a", input=True).url, task.file_link("a").url]
+
+
+def test_a_payload_does_not_keep_a_file(penstock_queue: TestQueue) -> None:
+    @penstock.Handlers("q").task("files.late")
+    def late(context: Context, file: File | None = None) -> None:
+        if file is None:
+            context.enqueue(late.with_args(context.files["a"]))
+        else:
+            with pytest.raises(errors.NotFound, match="no task has it"):
+                context.open(file)
+
+    late.options(files={"a": b""}).enqueue()
+    penstock_queue.run_until_idle()
+    assert [task.state for task in penstock_queue.tasks] == ["completed"] * 2
 
 
 def test_a_retry_keeps_only_the_files_of_completed_steps_and_checkpoints(penstock_queue: TestQueue) -> None:
@@ -320,7 +345,16 @@ def test_a_retry_keeps_only_the_files_of_completed_steps_and_checkpoints(penstoc
 
 
 @pytest.mark.parametrize("in_step", [False, True])
-@pytest.mark.parametrize("misuse", [lambda c: c.open("missing"), lambda c: c.attach("..", b"")])
+@pytest.mark.parametrize(
+    "misuse",
+    [
+        lambda c: c.open("missing"),
+        lambda c: c.attach("..", b""),
+        lambda c: c.attach("a", "<p>text</p>"),
+        lambda c: c.attach("a", iter(["text"])),
+        lambda c: c.attach("a", {"rows": 1}),
+    ],
+)
 def test_a_permanent_error_rejects_the_task(misuse: Any, in_step: bool) -> None:
     handlers, calls = penstock.Handlers("q"), []
 

@@ -86,7 +86,7 @@ with worker:
     assert double.enqueue(1).wait() == 2
     client = penstock.default_client()
     assert client.wait_all(client.enqueue_all([double.with_args(2)])) == [4]
-assert len(client.enqueue("files", "t", files={{"a": bytes(3 << 20)}}).open_file("a").read()) == 3 << 20
+assert len(client.enqueue("files", "t", files={{"a": bytes(3 << 20)}}).open_file("a", input=True).read()) == 3 << 20
 for _ in range(20): penstock.default_client().submit("late", "t")
 """)
     assert penstock_broker.client().queues.get("late").stats.available == 20

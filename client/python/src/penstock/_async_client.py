@@ -21,12 +21,12 @@ from penstock._django_connections import ask_enclosing_thread
 from penstock._files import operations as file_operations
 from penstock._files.channel import ClientChannel
 from penstock._files.download import Download, save
-from penstock._files.models import Destination, File, FileLink
+from penstock._files.models import Destination, File, FileLink, StoredFile
 from penstock._files.readers import AsyncFileReader
 from penstock._frames import Part
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
-from penstock._many.collect import collect
+from penstock._many.atomic import AtomicEnqueue
 from penstock._many.enqueue import BulkEnqueue
 from penstock._many.wait import wait_all
 from penstock._modes.mode import AWAITING
@@ -127,17 +127,17 @@ class AsyncClient:
         self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
     ) -> list[AsyncTaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none. `enqueue_all` takes any number."""
-        tasks = collect(tasks)
-        if not tasks:
+        call = AtomicEnqueue(tasks)
+        if not call.taken:
             return []
         if is_open := ask_enclosing_thread():
-            await self._core.check_enclosing_transaction(is_open, tasks[0].type, timeout)
+            await self._core.check_enclosing_transaction(is_open, call.taken[0].type, timeout)
         future, done = waiter()
-        part = self._core.part_of_many(tasks, timeout, done)
+        part = await call.build(self._core, AWAITING, timeout, done)
         results = await self._ask(part, future)
         return [
-            make_id(AsyncTaskId, enqueued, self, task._result, part, index)
-            for index, (task, enqueued) in enumerate(zip(tasks, results, strict=True))
+            make_id(AsyncTaskId, enqueued, self, result_type, part, index)
+            for index, (result_type, enqueued) in enumerate(zip(call.result_types, results, strict=True))
         ]
 
     async def enqueue_all(
@@ -279,21 +279,24 @@ class AsyncClient:
         """A link at which anybody may read the task's result without a token, by default for 24 h."""
         return await self._do(operations.result_link(task, lifetime))
 
-    async def open_file(self, task: str, name: str, *, input: bool = False) -> AsyncFileReader:
-        """Opens the task's output file with this name, or else its input file. It does not wait for the task."""
+    async def open_file(self, task: str, name: str | StoredFile, *, input: bool = False) -> AsyncFileReader:
+        """Opens an output file by name, an input file with `input`, or a `File` of the task. It does not wait."""
         channel = ClientChannel(self._core, AWAITING)
         return AsyncFileReader(await Download.open(channel, file_operations.select(task, name, input)))
 
-    async def download(self, task: str, name: str, destination: Destination, *, input: bool = False) -> File:
+    async def download(
+        self, task: str, name: str | StoredFile, destination: Destination, *, input: bool = False
+    ) -> File:
         """Writes the file of `open_file` to a binary file object, or to a path, which it replaces atomically."""
         channel = ClientChannel(self._core, AWAITING)
         return await save(channel, file_operations.select(task, name, input), destination)
 
     async def file_link(
-        self, task: str, name: str, *, input: bool = False, lifetime: Seconds | None = None
+        self, task: str, name: str | StoredFile, *, input: bool = False, lifetime: Seconds | None = None
     ) -> FileLink:
         """Returns a signed URL that downloads the file of `open_file`, by default for 24 h."""
-        return await self._do(file_operations.create_link(task, name, input, lifetime))
+        channel = ClientChannel(self._core, AWAITING)
+        return await file_operations.create_link(channel, file_operations.select(task, name, input), lifetime)
 
     async def log(self, task: str, *, after: int = 0) -> models.TaskLog:
         """What its handlers logged, after a position that an earlier call gave."""

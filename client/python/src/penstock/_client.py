@@ -23,11 +23,11 @@ from penstock._enqueue import Waiter
 from penstock._files import operations as file_operations
 from penstock._files.channel import ClientChannel
 from penstock._files.download import Download, save
-from penstock._files.models import Destination, File, FileLink
+from penstock._files.models import Destination, File, FileLink, StoredFile
 from penstock._files.readers import FileReader
 from penstock._frames import Part, nobody
 from penstock._generic_call import generic_call
-from penstock._many.collect import collect
+from penstock._many.atomic import AtomicEnqueue
 from penstock._many.enqueue import BulkEnqueue
 from penstock._many.wait import wait_all
 from penstock._modes.mode import BLOCKING, block_on
@@ -161,15 +161,15 @@ class Client:
 
     def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none. `enqueue_all` takes any number."""
-        tasks = collect(tasks)
-        if not tasks:
+        call = AtomicEnqueue(tasks)
+        if not call.taken:
             return []
         waiter = Waiter()
-        part = self._core.part_of_many(tasks, timeout, waiter)
+        part = block_on(call.build(self._core, BLOCKING, timeout, waiter))
         results = self._ask(part, waiter)
         return [
-            make_id(TaskId, enqueued, self, task._result, part, index)
-            for index, (task, enqueued) in enumerate(zip(tasks, results, strict=True))
+            make_id(TaskId, enqueued, self, result_type, part, index)
+            for index, (result_type, enqueued) in enumerate(zip(call.result_types, results, strict=True))
         ]
 
     def enqueue_all(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
@@ -312,19 +312,22 @@ class Client:
         """A link at which anybody may read the task's result without a token, by default for 24 h."""
         return self._do(operations.result_link(task, lifetime))
 
-    def open_file(self, task: str, name: str, *, input: bool = False) -> FileReader:
-        """Opens the task's output file with this name, or else its input file. It does not wait for the task."""
+    def open_file(self, task: str, name: str | StoredFile, *, input: bool = False) -> FileReader:
+        """Opens an output file by name, an input file with `input`, or a `File` of the task. It does not wait."""
         channel = ClientChannel(self._core, BLOCKING)
         return FileReader(block_on(Download.open(channel, file_operations.select(task, name, input))))
 
-    def download(self, task: str, name: str, destination: Destination, *, input: bool = False) -> File:
+    def download(self, task: str, name: str | StoredFile, destination: Destination, *, input: bool = False) -> File:
         """Writes the file of `open_file` to a binary file object, or to a path, which it replaces atomically."""
         channel = ClientChannel(self._core, BLOCKING)
         return block_on(save(channel, file_operations.select(task, name, input), destination))
 
-    def file_link(self, task: str, name: str, *, input: bool = False, lifetime: Seconds | None = None) -> FileLink:
+    def file_link(
+        self, task: str, name: str | StoredFile, *, input: bool = False, lifetime: Seconds | None = None
+    ) -> FileLink:
         """Returns a signed URL that downloads the file of `open_file`, by default for 24 h."""
-        return self._do(file_operations.create_link(task, name, input, lifetime))
+        channel = ClientChannel(self._core, BLOCKING)
+        return block_on(file_operations.create_link(channel, file_operations.select(task, name, input), lifetime))
 
     def log(self, task: str, *, after: int = 0) -> models.TaskLog:
         """What its handlers logged, after a position that an earlier call gave."""

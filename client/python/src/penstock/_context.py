@@ -81,6 +81,7 @@ class Context:
     """A task as its handler sees it. All threads of the handler may use it until the handler returns."""
 
     __slots__ = (
+        "_attaching",
         "_attempts_reset",
         "_began",
         "_blocked_loop",
@@ -141,6 +142,7 @@ class Context:
         self._scheduler: Scheduler | None = None
         self._branches: Branches | None = None
         self._output: Writer | None = None
+        self._attaching: list[str] | None = None  # the names of unfinished attachments outside steps
         self._ended = False
         self._root: Any = None  # the thread or asyncio task that runs the handler
         self.payload: bytes = delivery.spec.payload
@@ -228,7 +230,7 @@ class Context:
         return self._inputs
 
     def open(self, file: str | StoredFile) -> FileReader:
-        """Opens an input file by its name, or a `File` that this task or one of its children has attached."""
+        """Opens an input file by its name, or any `File` that a task still has."""
         return FileReader(block_on(HandlerFiles.blocking(self, "open").open(file)))
 
     def download(self, file: str | StoredFile, destination: Destination) -> File:

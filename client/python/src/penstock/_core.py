@@ -16,9 +16,7 @@ from penstock._clock import monotonic
 from penstock._connection import Connection, Endpoint
 from penstock._enqueue import Enqueuer
 from penstock._files.inputs import Inputs
-from penstock._files.sources import Source, check_paths
 from penstock._frames import Part
-from penstock._new_task import NewTask as NewTask
 from penstock._options import EnqueueOptions, varint, without_timeout
 from penstock._spool.spool import Spool
 from penstock._streams import Stream
@@ -115,8 +113,8 @@ class Core:
             queue, type, data, sources = _outgoing.write(queue, type, payload, options, span.headers if span else None)
             inputs = None
             if sources:
-                check_paths(sources)
-                inputs = Inputs({0: sources})
+                inputs = Inputs()
+                inputs.add(0, queue, sources)
         except Exception as error:
             if span:
                 span.end(error)
@@ -125,38 +123,6 @@ class Core:
         return Part(
             b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done, (type,), inputs
         )
-
-    def part_of_many(self, tasks: list[NewTask], timeout: Seconds | None, done: Any) -> Part:
-        if len(tasks) > 10_000:
-            problem = f"must be at most 10,000 in a call, got {len(tasks):,}"
-            raise InvalidArgument(f"tasks: {problem}; use client.enqueue_all, which splits them", field="tasks")
-        check_transaction(tasks[0].type)
-        parts: list[bytes] = []
-        queues: list[str] = []
-        types: list[str] = []
-        files: dict[int, list[Source]] = {}
-        span = _tracing.EnqueueSpan(tasks[0].queue, len(tasks)) if _tracing.enabled else None
-        headers = span.headers if span else None
-        try:
-            for task in tasks:
-                queue, type_, data, sources = _outgoing.write(
-                    task.queue, task.type, task.payload, task.options, headers
-                )
-                if sources:
-                    check_paths(sources)
-                    files[len(queues)] = sources
-                parts += (b"\x12", varint(len(data)), data)
-                queues.append(queue)
-                types.append(type_)
-        except Exception as error:
-            if span:
-                span.end(error)
-            if isinstance(error, InvalidArgument):
-                place = f"tasks[{len(queues)}]"
-                raise type(error)(f"{place}.{error}", field=f"{place}.{error.field}") from None
-            raise
-        done, inputs = span.before(done) if span else done, Inputs(files) if files else None
-        return Part(b"".join(parts), queues, self.deadline(timeout), done, types, inputs)
 
     def watched_enqueuer(self) -> Enqueuer:
         """For callers that may not wait for their response. It is flushed when the main thread ends."""

@@ -203,7 +203,7 @@ class OutputRejected(ResourceExhausted):
 
 
 class FileRejected(InvalidArgument):
-    """A file is too large, or has an invalid name. Rejects the task unless the handler catches it."""
+    """A file is too large, or has an invalid name or source. Rejects the task unless the handler catches it."""
 
 
 class MissingFile(NotFound):
@@ -217,6 +217,10 @@ class UnstorableResult(Reject):
         super().__init__(outcome.message)
         self.outcome = outcome
         self.__cause__ = outcome.error
+
+
+def unawaited_attach(name: str) -> FileRejected:
+    return FileRejected(f"the function returned while it was still attaching {name!r}; wait for the attach to finish")
 
 
 def too_large(what: str, size: int, limits: Limits, limit: str) -> Outcome:

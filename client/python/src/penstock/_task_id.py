@@ -14,7 +14,7 @@ from penstock._waits import awaited_result
 if TYPE_CHECKING:
     from penstock._async_client import AsyncClient
     from penstock._client import Client
-    from penstock._files.models import Destination, File, FileLink
+    from penstock._files.models import Destination, File, FileLink, StoredFile
     from penstock._files.readers import AsyncFileReader, FileReader
     from penstock._output.reader import AsyncOutputStream, OutputStream
     from penstock._times import Seconds
@@ -72,15 +72,15 @@ class TaskId(EnqueuedTask, Generic[R]):
         """The task's output, as `Client.stream`."""
         return self._client.stream(self, after=after, timeout=timeout)
 
-    def open_file(self, name: str, *, input: bool = False) -> FileReader:
+    def open_file(self, name: str | StoredFile, *, input: bool = False) -> FileReader:
         """Opens a file of the task, as `Client.open_file`."""
         return self._client.open_file(self, name, input=input)
 
-    def download(self, name: str, destination: Destination, *, input: bool = False) -> File:
+    def download(self, name: str | StoredFile, destination: Destination, *, input: bool = False) -> File:
         """Saves a file of the task, as `Client.download`."""
         return self._client.download(self, name, destination, input=input)
 
-    def file_link(self, name: str, *, input: bool = False, lifetime: Seconds | None = None) -> FileLink:
+    def file_link(self, name: str | StoredFile, *, input: bool = False, lifetime: Seconds | None = None) -> FileLink:
         """A signed URL of a file of the task, as `Client.file_link`."""
         return self._client.file_link(self, name, input=input, lifetime=lifetime)
 
@@ -107,15 +107,17 @@ class AsyncTaskId(EnqueuedTask, Generic[R]):
         """The task's output, as `AsyncClient.stream`."""
         return self._client.stream(self, after=after, timeout=timeout)
 
-    async def open_file(self, name: str, *, input: bool = False) -> AsyncFileReader:
+    async def open_file(self, name: str | StoredFile, *, input: bool = False) -> AsyncFileReader:
         """Opens a file of the task, as `AsyncClient.open_file`."""
         return await self._client.open_file(self, name, input=input)
 
-    async def download(self, name: str, destination: Destination, *, input: bool = False) -> File:
+    async def download(self, name: str | StoredFile, destination: Destination, *, input: bool = False) -> File:
         """Saves a file of the task, as `AsyncClient.download`."""
         return await self._client.download(self, name, destination, input=input)
 
-    async def file_link(self, name: str, *, input: bool = False, lifetime: Seconds | None = None) -> FileLink:
+    async def file_link(
+        self, name: str | StoredFile, *, input: bool = False, lifetime: Seconds | None = None
+    ) -> FileLink:
         """A signed URL of a file of the task, as `AsyncClient.file_link`."""
         return await self._client.file_link(self, name, input=input, lifetime=lifetime)
 

@@ -26,6 +26,7 @@ from penstock._outcome import (
     base_types_of,
     clean_middle,
     too_large,
+    unawaited_attach,
 )
 from penstock._workflows import stops
 from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
@@ -119,6 +120,8 @@ def settle(
         outcome = context._output.decide(outcome)
     if interrupted:
         return outcome if outcome.kind in ("release", "snooze") else Outcome("release", interrupted=True)
+    if context._attaching and outcome.kind == "done" and (names := context._attaching.copy()):
+        outcome = of_error(unawaited_attach(names[0]))
     if outcome.kind == "done":
         outcome.tasks = context._tasks
         return outcome

@@ -151,12 +151,21 @@ class Wait:
 
 
 def awaited_result(task: models.TaskInfo, timeout: Seconds, wanted: Any) -> Any:
-    if not task.finished and not task.queue:
-        advice = "check that its transaction has committed, and that penstock-relay is running"
-        raise DeadlineExceeded(f"the outbox row {task.id} has not been relayed after {timeout} s; {advice}")
     if not task.finished:
-        raise DeadlineExceeded(f"task {task.id} ({task.type}) is still {task.state} after {timeout} s")
+        raise DeadlineExceeded(describe_unfinished(task, timeout))
     return result_of(task, wanted)
+
+
+def describe_unfinished(task: models.TaskInfo, timeout: Seconds) -> str:
+    if task.queue:
+        return f"{_label(task)} is still {task.state} after {timeout} s"
+    advice = "check that its transaction has committed, and that penstock-relay is running"
+    return f"the relay has not enqueued the outbox row {task.id} after {timeout} s; {advice}"
+
+
+def _label(task: models.TaskInfo) -> str:
+    """An outbox row has no type before it is relayed."""
+    return f"task {task.id} ({task.type})" if task.type else f"task {task.id}"
 
 
 def result_of(task: models.TaskInfo, wanted: Any) -> Any:
@@ -167,6 +176,6 @@ def result_of(task: models.TaskInfo, wanted: Any) -> Any:
         error = task.error
         why = (task.dead_reason or "dead").replace("_", " ")
         said = f": {error.type}: {error.message}" if error is not None else ""
-        raise TaskDead(f"task {task.id} ({task.type}) is dead, {why}{said}", task)
+        raise TaskDead(f"{_label(task)} is dead, {why}{said}", task)
     reason = f": {task.cancel_reason}" if task.cancel_reason else ""
-    raise TaskCancelled(f"task {task.id} ({task.type}) was cancelled{reason}", task)
+    raise TaskCancelled(f"{_label(task)} was cancelled{reason}", task)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from penstock._files.channel import Channel
@@ -20,6 +21,8 @@ from penstock.errors import Aborted, FailedPrecondition, InvalidArgument, NotFou
 
 if TYPE_CHECKING:
     from penstock._context import Context
+
+_attaching_lock = threading.RLock()
 
 
 class HandlerFiles(Channel):
@@ -48,7 +51,7 @@ class HandlerFiles(Channel):
         source = parse_source(name, content, content_type, "attach")
         check_paths([source])
         body = self._body()
-        with self._holding_outcomes():
+        with self._holding_outcomes(), self._attaching(name, body):
             async with Uploads(self) as uploads:
                 (file,) = await uploads.store_all(self._context.queue, [source])
                 await self._await_checkpoint()
@@ -56,6 +59,20 @@ class HandlerFiles(Channel):
                 request = pb.AttachFileRequest(file=to_message(file), step=body.name if body else "")
                 await self.call("AttachFile", request)
         return file
+
+    @contextlib.contextmanager
+    def _attaching(self, name: str, body: Body | None) -> Iterator[None]:
+        """Records the attachment, so that its handler or step fails if it returns meanwhile."""
+        with _attaching_lock:
+            owner = body or self._context
+            names = owner._attaching = owner._attaching or []
+            names.append(name)
+        try:
+            yield
+        finally:
+            with _attaching_lock:
+                if not self._context._ended:  # the end of the run makes it fail, maybe before the outcome is settled
+                    names.remove(name)
 
     async def _await_checkpoint(self) -> None:
         """A checkpoint keeps the files that the broker has when it arrives, so no later file may overtake it."""
@@ -71,7 +88,8 @@ class HandlerFiles(Channel):
                 names = ", ".join(map(repr, inputs)) or "none"
                 raise MissingFile(f"task {self._context.id} has no input file {file!r}; its inputs: {names:.1000}")
             return pb.ReadFileRequest(task_id=self._context.id, name=file, file_id=inputs[file].file_id)
-        return pb.ReadFileRequest(task_id=self._context.id, file_id=to_file(file, "file").file_id)
+        stored = to_file(file, "file")
+        return pb.ReadFileRequest(task_id=self._context.id, name=stored.name, file_id=stored.file_id)
 
     def _body(self) -> Body | None:
         body, scheduler = enclosing_step.get(), self._context._scheduler
@@ -111,9 +129,7 @@ class HandlerFiles(Channel):
             raise FileRejected(error.message, field=error.field, limit=error.limit) from None
         except NotFound as error:
             if isinstance(reply, _HandlerReply) and reply.method == "ReadFile":
-                raise MissingFile(
-                    f"{error.message}; to pass a File to a task, use options(files={{name: file}})"
-                ) from None
+                raise MissingFile(error.message) from None
             raise
         return response
 

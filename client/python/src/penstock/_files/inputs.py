@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import deque
 from typing import TYPE_CHECKING
 
 from penstock._clock import monotonic
 from penstock._files.channel import ClientChannel
 from penstock._files.models import File
-from penstock._files.sources import Source, add_files
+from penstock._files.sources import Source, add_files, check_paths
 from penstock._files.upload import Uploads
 from penstock._modes.mode import Mode
 from penstock._proto import task_service_pb2 as pb
@@ -21,24 +21,39 @@ if TYPE_CHECKING:
 
 
 class Inputs:
-    """The files of a `Part`, by the index of their task."""
+    """The files of a `Part`, by the index of their task. As a context manager, it aborts them if its block fails."""
 
-    def __init__(self, sources: Mapping[int, list[Source]]) -> None:
-        self._sources = sources
+    def __init__(self) -> None:
+        self.files: dict[int, list[File]] = {}
+        self._unread: deque[tuple[str, Source, list[File]]] = deque()
         self._uploads: Uploads[ClientChannel] | None = None
+
+    async def __aenter__(self) -> Inputs:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *error: object) -> None:
+        if self._uploads is not None:
+            await self._uploads.__aexit__(kind, *error)
+
+    def add(self, index: int, queue: str, sources: list[Source]) -> None:
+        check_paths(sources)
+        self.files[index] = []
+        self._unread.extend((queue, source, self.files[index]) for source in sources)
+
+    async def read(self, core: Core, mode: Mode, timeout: float) -> Uploads[ClientChannel]:
+        """Sends the sources that were added since the last call."""
+        self._uploads = self._uploads or Uploads(ClientChannel(core, mode, timeout))
+        while self._unread:
+            await self._uploads.add(*self._unread.popleft())
+        return self._uploads
 
     async def upload(self, core: Core, part: Part, mode: Mode) -> None:
         """Adds the files to the tasks. Each request has the call's timeout, which starts again afterwards."""
         timeout = part.deadline - monotonic()
         request = pb.EnqueueManyRequest.FromString(part.data)
-        self._uploads = Uploads(ClientChannel(core, mode, timeout))
-        files: dict[int, list[File]] = {index: [] for index in self._sources}
-        async with self._uploads as uploads:
-            for index, sources in self._sources.items():
-                for source in sources:
-                    await uploads.add(part.queues[index], source, files[index])
-            await uploads.settle()
-        for index, stored in files.items():
+        async with self:
+            await (await self.read(core, mode, timeout)).settle()
+        for index, stored in self.files.items():
             add_files(request.tasks[index], stored)
         part.data, part.deadline = request.SerializeToString(), monotonic() + timeout
 

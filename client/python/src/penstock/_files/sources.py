@@ -41,7 +41,7 @@ class Source(NamedTuple):
         return dataclasses.replace(file, name=self.name, content_type=self.content_type or file.content_type)
 
     def refuse(self, problem: str) -> NoReturn:
-        raise InvalidArgument(f"{self.field}: {problem}", field=self.field.partition("[")[0])
+        raise FileRejected(f"{self.field}: {problem}", field=self.field.partition("[")[0])
 
 
 def parse_files(files: object) -> list[Source]:
@@ -50,7 +50,14 @@ def parse_files(files: object) -> list[Source]:
         raise InvalidArgument(f"files: {problem}", field="files")
     if len(files) > FILES_MAX:
         raise InvalidArgument(f"files: must be at most {FILES_MAX:,}, got {len(files):,}", field="files")
-    return [parse_source(name, content, None, "files") for name, content in files.items()]
+    sources: dict[str, Source] = {}
+    for name, content in files.items():
+        source = parse_source(name, content, None, "files")
+        # The form data of web frameworks can have several values per name, of which `items` may return only one.
+        if name in sources or (hasattr(files, "getlist") and len(files.getlist(name)) > 1):
+            source.refuse("has several files; give each its own name")
+        sources[name] = source
+    return list(sources.values())
 
 
 def check_file_name(name: object, option: str) -> str:
@@ -91,7 +98,7 @@ def to_file(value: object, field: str) -> File:
     if all(isinstance(fields.get(name), kind) for name, kind in _FIELDS.items()) and 0 <= fields["size"] < 1 << 63:
         return File(**fields)
     problem = f"must be a penstock.File, or a dict with its fields {', '.join(_FIELDS)}"
-    raise InvalidArgument(f"{field}: {problem}", field=field.partition("[")[0])
+    raise FileRejected(f"{field}: {problem}", field=field.partition("[")[0])
 
 
 def check_paths(sources: Iterable[Source]) -> None:

@@ -20,7 +20,8 @@ from penstock.errors import Error
 C = TypeVar("C", bound=Channel)
 
 _FIRST_PART = 64 << 10
-_IN_FLIGHT = 8
+_FILES_IN_FLIGHT = 16
+_PARTS_IN_FLIGHT = 8
 
 
 class _Unconfirmed(NamedTuple):
@@ -72,7 +73,7 @@ class Uploads(Generic[C]):
         It does not wait for the last response, so that small files overlap. This or a later call, at the latest
         `settle`, appends the files in order, up to the first that fails.
         """
-        if len(self._unconfirmed) == _IN_FLIGHT:
+        if len(self._unconfirmed) == _FILES_IN_FLIGHT:
             await self._confirm_oldest()
         file = source.stored()
         answer, size = (file, 0) if file is not None else await self._upload(queue, source)
@@ -130,7 +131,7 @@ class Uploads(Generic[C]):
             request = pb.UploadFileRequest(offset=offset, data=data, size_hint=content.size if is_first else 0)
             request.MergeFrom(common)
             offset += len(data)
-            while len(in_flight) > (0 if is_last else _IN_FLIGHT - 1):
+            while len(in_flight) > (0 if is_last else _PARTS_IN_FLIGHT - 1):
                 await channel.receive(in_flight.popleft())
             if is_last:
                 request.sha256 = digest.hexdigest()

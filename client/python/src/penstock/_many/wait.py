@@ -21,11 +21,12 @@ from penstock._proto.task_pb2 import TASK_STATE_COMPLETED
 from penstock._status import make_error
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds, set_duration
-from penstock._waits import PIECE, call_timeout, result_of
+from penstock._waits import PIECE, WAIT, call_timeout, describe_unfinished, result_of
 from penstock.errors import DeadlineExceeded, Error, NotFound
 
 _WAIT_TASKS = Method("TaskService/WaitTasks", pb.WaitTasksResponse)
 _TASKS_MAX = 1_000
+_DESCRIBE_TIMEOUT = 5.0
 
 
 async def wait_all(
@@ -46,9 +47,7 @@ async def wait_all(
             ids = list(islice(pending, _TASKS_MAX))
             entries = await _wait_for_some(calls, mode, ids, deadline)
             if not entries and monotonic() >= deadline:
-                raise DeadlineExceeded(
-                    f"task {ids[0]} and up to {len(pending) - 1:,} others are unfinished after {timeout} s"
-                )
+                raise await _timed_out(calls, mode, ids[0], len(pending), timeout)
             for entry in entries:
                 for index in pending.pop(ids[entry.index]):
                     try:
@@ -78,6 +77,19 @@ async def _wait_for_some(calls: Calls, mode: Mode, ids: list[str], deadline: flo
             raise
         return []  # an outage has outlasted this call, but not the wait
     return list(response.entries)
+
+
+async def _timed_out(calls: Calls, mode: Mode, first: str, count: int, timeout: Seconds) -> DeadlineExceeded:
+    """Names the cause for the first unfinished task, which may be an outbox row that was not relayed."""
+    request = pb.WaitTaskRequest(task_id=first)
+    request.timeout.SetInParent()
+    reply = start_call(calls, WAIT, request.SerializeToString(), monotonic() + _DESCRIBE_TIMEOUT)
+    try:
+        task = read(TaskInfo, (await reply.receive(mode)).task)
+        cause = "" if task.finished else f": {describe_unfinished(task, timeout)}"
+    except Error as error:
+        cause = f"; cannot read its state: {error}"
+    return DeadlineExceeded(f"timed out waiting for task {first} and up to {count - 1:,} others{cause}")
 
 
 def _result(entry: pb.WaitTasksResponse.Entry, task: str, wanted: Any) -> Any:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import AsyncIterable, Iterable, Mapping
 from operator import length_hint
 from typing import Any, TypeVar
 
@@ -20,6 +20,8 @@ from penstock._transactional.uid import AnyUid, AsyncUid, Uid, make_uid
 from penstock.errors import FailedPrecondition, InvalidArgument
 
 T = TypeVar("T")
+
+_END: Any = object()
 
 
 def enqueue_in(tx: object, task: NewTask[T], *, table: str = "penstock_outbox") -> TaskId[T]:
@@ -42,7 +44,7 @@ async def aenqueue_in(tx: object, task: NewTask[T], *, table: str = "penstock_ou
 
 
 async def aenqueue_all_in(
-    tx: object, tasks: Iterable[NewTask[T]], *, table: str = "penstock_outbox"
+    tx: object, tasks: Iterable[NewTask[T]] | AsyncIterable[NewTask[T]], *, table: str = "penstock_outbox"
 ) -> list[AsyncTaskId[T]]:
     """Like `enqueue_all_in`, for the drivers of `aenqueue_in`."""
     return list(await _insert(_asynchronous(tx, table, "enqueue_all_in"), tasks, AsyncUid, is_bulk=True))
@@ -60,15 +62,18 @@ def _asynchronous(tx: object, table: str, function: str) -> Writer:
     return writer
 
 
-async def _insert(writer: Writer, tasks: Iterable[NewTask[Any]], kind: type[AnyUid], *, is_bulk: bool) -> list[AnyUid]:
+async def _insert(writer: Writer, tasks: Any, kind: type[AnyUid], *, is_bulk: bool) -> list[AnyUid]:
     """It yields only for an asynchronous writer. It reads the files of a task before it takes the next task."""
+    is_async = writer.is_async and isinstance(tasks, AsyncIterable)
+    items: Any = aiter(tasks) if is_async else iter(tasks)
     origins: list[tuple[Client | None, Any]] = []  # a task would keep its sources in memory
     specs: list[task_pb.TaskSpec] = []
     span: _tracing.EnqueueSpan | None = None
     outcome: object = ()
     try:
         async with LastingUploads(AWAITING if writer.is_async else BLOCKING) as uploads:
-            for index, task in enumerate(map(require_new_task, tasks)):
+            while (item := await anext(items, _END) if is_async else next(items, _END)) is not _END:
+                index, task = len(specs), require_new_task(item)
                 if index == 0 and _tracing.enabled:
                     span = _tracing.EnqueueSpan(task.queue, length_hint(tasks))
                 prepared = _validated(task, span.headers if span else None, index if is_bulk else None)

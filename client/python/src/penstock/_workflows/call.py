@@ -24,6 +24,8 @@ class Body:
     ended: bool = False
     work: set[Future[Any]] = field(default_factory=set)
     """Its unfinished calls on other threads and tasks."""
+    _attaching: list[str] | None = None
+    """The names of its unfinished attachments."""
 
     def track(self, work: Future[Any]) -> None:
         self.work.add(work)

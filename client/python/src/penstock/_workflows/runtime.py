@@ -30,6 +30,7 @@ from penstock._outcome import (
     Retry,
     Snooze,
     too_large,
+    unawaited_attach,
 )
 from penstock._outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
@@ -237,6 +238,8 @@ class Runtime(ABC):
         try:
             with self._body(call, body):
                 value = await (invoke() if timeout is None else self._within(call.name, timeout, invoke()))
+                if body._attaching and (names := body._attaching.copy()):  # another thread may empty it
+                    raise unawaited_attach(names[0])
         except Exception as raised:
             if context.cancelled:
                 raise

@@ -86,7 +86,7 @@ class FakeContext(Context):
     @property
     def attached(self) -> dict[str, bytes]:
         """The contents of the output files by name."""
-        return {file.name: self._files.content(file) for file in self._files.outputs(self.id)}
+        return {file.name: self._files.content(file) for file in self._files.outputs(self._run)}
 
     def _blocks_other_handlers(self) -> bool:
         return False

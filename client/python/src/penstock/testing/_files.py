@@ -36,13 +36,15 @@ class _Attachment:
 @dataclass
 class _Content:
     data: bytearray = field(default_factory=bytearray)
+    sha256: str = ""
     has_task: bool = False
 
 
 class MemoryFiles:
     """Thread-safe. The parts of an upload arrive in order, because each call returns its response."""
 
-    def __init__(self) -> None:
+    def __init__(self, tasks: dict[str, task_pb.Task]) -> None:
+        self._tasks = tasks
         self._lock = threading.RLock()
         self._contents: dict[str, _Content] = {}
         self._attachments: dict[str, list[_Attachment]] = defaultdict(list)
@@ -71,10 +73,15 @@ class MemoryFiles:
                     raise InvalidArgument(f"files: the file {file.name!r} does not exist in this test", field="files")
                 self._contents[file.file_id].has_task = True
 
-    def outputs(self, task_id: str) -> list[task_pb.TaskFile]:
-        """The files that a completion would publish."""
+    def outputs(self, task: task_pb.Task) -> list[task_pb.TaskFile]:
+        """The files that a completion publishes: the attachments, and the inputs that the result has handles of."""
         with self._lock:
-            latest = {each.file.name: each.file for each in self._attachments.get(task_id, ())}
+            latest = {each.file.name: each.file for each in self._attachments.get(task.task_id, ())}
+        published = {file.file_id for file in latest.values()}
+        for file in sorted(task.spec.files, key=lambda file: file.name):
+            if file.file_id not in published and file.file_id.encode() in task.result:
+                published.add(file.file_id)
+                latest.setdefault(file.name, file)
         return [latest[name] for name in sorted(latest)]
 
     def on_checkpoint(self, task_id: str) -> None:
@@ -101,11 +108,12 @@ class MemoryFiles:
             self._contents.pop(file_id, None)
             problem = f"the file {request.name!r} exceeds {_FILE_BYTES_MAX:,} bytes, a broker's default limits.file"
             raise InvalidArgument(problem, limit="limits.file")
-        data = self._contents.setdefault(file_id, _Content()).data
-        data += request.data
+        content = self._contents.setdefault(file_id, _Content())
+        content.data += request.data
+        content.sha256, size = request.sha256, len(content.data)
         content_type = request.content_type or content_type_of(request.name)
         file = task_pb.TaskFile(
-            name=request.name, content_type=content_type, size=len(data), sha256=request.sha256, file_id=file_id
+            name=request.name, content_type=content_type, size=size, sha256=request.sha256, file_id=file_id
         )
         return pb.UploadFileResponse(file=file, part_size=_PART_SIZE)
 
@@ -124,25 +132,44 @@ class MemoryFiles:
 
     def _read(self, request: pb.ReadFileRequest, find: FindTask) -> pb.ReadFileResponse:
         task = find(request.task_id)
-        if request.file_id:
-            attached = self._attachments.get(task.task_id, ()) if request.fencing_token else ()
-            readable = (*task.files, *_inputs(task), *(each.file for each in attached))
-            if not (matches := [each for each in readable if each.file_id == request.file_id]):
-                raise NotFound(f"task {task.task_id} does not have this file; pass it in the option files")
-            file = next((each for each in matches if each.name == request.name), matches[0])
-        else:
+        if not request.file_id:
             file = _by_name(task, request.name, request.input)
+        elif request.fencing_token:
+            named = (each for each in task.spec.files if (each.name, each.file_id) == (request.name, request.file_id))
+            file = next(named, None) or self._any_file(task, request)
+        else:
+            files = (*(() if request.input else task.files), *_inputs(task))
+            if not (matches := [each for each in files if each.file_id == request.file_id]):
+                raise NotFound(f"task {task.task_id} has no file {request.name!r} with this file_id")
+            file = next((each for each in matches if each.name == request.name), matches[0])
         data = self._contents[file.file_id].data[request.offset : request.offset + request.length]
         return pb.ReadFileResponse(file=file, data=bytes(data))
+
+    def _any_file(self, reader: task_pb.Task, request: pb.ReadFileRequest) -> task_pb.TaskFile:
+        """A handler can read a file for as long as any task has it."""
+        name, file_id = request.name, request.file_id
+        files = (file for task in (reader, *self._tasks.copy().values()) for file in self._held_by(task))
+        if all(file.file_id != file_id for file in files):
+            raise NotFound(f"file {name!r} does not exist, because no task has it; pass it in the option files")
+        content = self._contents[file_id]
+        return task_pb.TaskFile(
+            name=name,
+            content_type=content_type_of(name),
+            size=len(content.data),
+            sha256=content.sha256,
+            file_id=file_id,
+        )
+
+    def _held_by(self, task: task_pb.Task) -> Iterable[task_pb.TaskFile]:
+        pending = () if task.HasField("end_time") else self._attachments.get(task.task_id, ())
+        return (*_inputs(task), *task.files, *(each.file for each in pending))
 
 
 def create_link(request: pb.CreateFileLinkRequest, find: FindTask, now: datetime.datetime) -> pb.CreateFileLinkResponse:
     """The URL identifies the file, but no server has it."""
     task = find(request.task_id)
-    if request.input:
-        _by_name(task, request.name, input=True)
-    elif task.HasField("end_time") and all(file.name != request.name for file in task.files):
-        raise NotFound(f"task {task.task_id} has no output file {request.name!r}; for an input, pass input=True")
+    if request.input or task.HasField("end_time"):
+        _by_name(task, request.name, request.input)
     lifetime = request.lifetime.ToTimedelta() if request.HasField("lifetime") else _LINK_LIFETIME
     if not datetime.timedelta(seconds=1) <= lifetime <= datetime.timedelta(days=30):
         raise InvalidArgument(f"lifetime: must be from 1 s to 30 days, got {lifetime}", field="lifetime")
@@ -157,13 +184,15 @@ def _inputs(task: task_pb.Task) -> Iterable[task_pb.TaskFile]:
 
 
 def _by_name(task: task_pb.Task, name: str, input: bool) -> task_pb.TaskFile:
-    files = {file.name: file for file in (*_inputs(task), *(() if input else task.files))}
+    files = {file.name: file for file in (_inputs(task) if input else task.files)}
     if name in files:
         return files[name]
+    note = ""
+    if any(file.name == name for file in _inputs(task)):
+        note = "; to read the input with this name, pass input=True"
+    elif any(file.name == name for file in task.spec.files):
+        note = "; a completed task retains its inputs only with keep_input"
     if not input and not task.HasField("end_time"):
-        raise FailedPrecondition(
-            f"task {task.task_id} is unfinished, and has no input file {name!r}; wait for it first"
-        )
-    if any(file.name == name for file in task.spec.files):
-        raise NotFound(f"task {task.task_id} has completed, and retains its input file {name!r} only with keep_input")
-    raise NotFound(f"task {task.task_id} has no file {name!r}; its files: {', '.join(files) or 'none'}")
+        raise FailedPrecondition(f"task {task.task_id} is unfinished; wait for it before reading its outputs{note}")
+    kind = "input" if input else "output"
+    raise NotFound(f"task {task.task_id} has no {kind} file {name!r}; its {kind}s: {', '.join(files) or 'none'}{note}")

@@ -9,6 +9,7 @@ from typing import Any
 from penstock import _intercept
 from penstock._outcome import Limits
 from penstock._proto import workflow_service_pb2 as pb
+from penstock._proto.task_pb2 import Task
 from penstock._workflows.history import MARKER
 from penstock.testing._files import MemoryFiles
 from penstock.testing._output import RecordedOutput
@@ -38,7 +39,8 @@ class MemorySteps:
         self._histories: dict[str, pb.StepHistory] = defaultdict(lambda: pb.StepHistory(steps_left=_STEPS_MAX))
         self._patches: dict[str, set[str]] = defaultdict(set)
         self.outputs: dict[str, RecordedOutput] = defaultdict(RecordedOutput)
-        self.files = MemoryFiles()
+        self._tasks: dict[str, Task] = {}
+        self.files = MemoryFiles(self._tasks)
 
     def write_output(self, run: Any, write: bytes) -> None:
         self.outputs[run.task_id].write(write)

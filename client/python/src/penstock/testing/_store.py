@@ -38,7 +38,6 @@ class Store(MemorySteps):
         super().__init__("TestQueue")
         self._lock = threading.RLock()
         self._offset = datetime.timedelta()
-        self._tasks: dict[str, pb.Task] = {}
         self._available: dict[int, dict[str, pb.Task]] = defaultdict(dict)  # by priority
         self._lines: dict[tuple[str, str], dict[str, pb.Task]] = defaultdict(dict)  # by queue and FIFO key
         self._delayed: dict[str, datetime.timedelta] = {}  # the offset at which a task is due
@@ -232,7 +231,7 @@ class Store(MemorySteps):
             if outcome.kind == "done":
                 attempt.outcome = pb.ATTEMPT_OUTCOME_COMPLETED
                 task.result, task.result_content_type = outcome.result, outcome.content_type
-                task.files.extend(self.files.outputs(task.task_id))
+                task.files.extend(self.files.outputs(task))
                 self._end(task, pb.TASK_STATE_COMPLETED)
                 self.add([_follow_up(task.spec, spec) for spec in outcome.tasks or ()])
             elif outcome.kind in ("retry", "reject"):
