@@ -12,9 +12,10 @@ import { Feeds, type Told } from './feed';
 import { fileMethods, type FileCalls } from './files/calls';
 import { downloadTo } from './files/destination';
 import { openStored } from './files/download';
-import { deferStreamErrors, needsUpload, refuseFiles, refuseUploads, uploadInputs } from './files/inputs';
+import { selectFile } from './files/handle';
+import { InputUploads } from './files/input_uploads';
+import { abandonStreams, deferStreamErrors, needsUpload, refuseFiles, refuseUploads } from './files/inputs';
 import type { FileDestination, FileOptions, OpenedFile, TaskFile } from './files/types';
-import { Uploads } from './files/upload';
 import {
   encodeTaskSpec,
   outputServiceCreateStreamLink,
@@ -55,7 +56,7 @@ import { checkConditions, checkOptions, isRecord, type AnyShape } from './option
 import { inserterFor } from './outbox/drivers';
 import { toRow } from './outbox/row';
 import type { OutboxOptions, OutboxRow, Transaction } from './outbox/types';
-import { newUid } from './outbox/uid';
+import { isUid, newUid } from './outbox/uid';
 import { readOutput, type OutputSource } from './output/reader';
 import type { OutputEvent, StreamOptions } from './output/types';
 import { Pages, type PageOptions } from './pages';
@@ -74,7 +75,7 @@ import { openSpool, type Spool } from './spool/spool';
 import type { SpoolOptions, SpoolStatus } from './spool/types';
 import type { Items } from './steps/types';
 import type { PreparedTask, TaskArguments, TaskDefinition } from './task_definition';
-import { checkIsTask, checkSpec, protoName, specOf, toSpec, toTask, uploadableSpecOf } from './task_spec';
+import { checkIsTask, protoName, specOf, toSpec, toTask, uploadableSpecOf } from './task_spec';
 import type {
   AnyCost,
   AnyTasks,
@@ -181,18 +182,18 @@ export class EnqueuedTask<Result = unknown> {
   }
 
   /** Opens one of its files; as `Client.openFile`. */
-  openFile(name: string, options?: FileOptions): Promise<OpenedFile> {
-    return this.#client.openFile(this.id, name, options);
+  openFile(file: string | TaskFile, options?: FileOptions): Promise<OpenedFile> {
+    return this.#client.openFile(this.id, file, options);
   }
 
   /** Writes one of its files to a path or a stream; as `Client.download`. */
-  download(name: string, destination: FileDestination, options?: FileOptions): Promise<TaskFile> {
-    return this.#client.download(this.id, name, destination, options);
+  download(file: string | TaskFile, destination: FileDestination, options?: FileOptions): Promise<TaskFile> {
+    return this.#client.download(this.id, file, destination, options);
   }
 
   /** A signed URL of one of its files; as `Client.fileLink`. */
-  fileLink(name: string, options?: FileOptions & { lifetime?: Span }): Promise<ResultLink> {
-    return this.#client.fileLink(this.id, name, options);
+  fileLink(file: string | TaskFile, options?: FileOptions & { lifetime?: Span }): Promise<ResultLink> {
+    return this.#client.fileLink(this.id, file, options);
   }
 
   /** @internal */
@@ -335,7 +336,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       codecs: this.codecs,
       signal: options.signal,
       send: (specs) => this.enqueueSpecs(specs, options),
-      withUploads: (spec, send) => this.withUploads([spec], options, send),
+      newUploads: () => new InputUploads(this.fileCalls(options), options.signal),
     }).run(tasks as Items<NewTask>);
   }
 
@@ -364,17 +365,19 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     if (Array.isArray(tasks)) deferStreamErrors(tasks);
     const uids: string[] = [];
     const specs = new Map<string, TaskSpecInit>();
-    const uploads: Uploads[] = [];
+    const uploads = new InputUploads(this.fileCalls(undefined), undefined, outboxKeepFor);
+    let lastTaken: unknown;
     // The iterator may reuse a path or close a stream once it continues, so each task is read before the next is taken.
     const take = async (uid: string, task: NewTask): Promise<EnqueuedTask[]> => {
       const spec = withOwnPayload(uploadableSpecOf(task, this.codecs));
-      if (needsUpload(spec)) uploads.push(await this.upload([spec], undefined, outboxKeepFor));
+      if (needsUpload(spec)) await uploads.inspect(spec).then(() => uploads.read(spec));
       specs.set(uid, spec);
       return [this.enqueued(notEnqueued)];
     };
     try {
       for await (const task of tasks as Items<NewTask>) {
         const uid = newUid();
+        lastTaken = task;
         try {
           checkIsTask(task);
           await enqueueThrough(this.middleware, [task], ([final]) => take(uid, final!));
@@ -382,11 +385,15 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
           throw inTask(uids.length, error);
         }
         uids.push(uid);
+        if (uploads.hasFailed) break;
       }
+      const failure = await uploads.firstFailure();
+      if (failure !== undefined) throw inTask([...specs.values()].indexOf(failure.spec), failure.error);
       if (specs.size > 0) await this.insertTraced([...specs.values()], [...specs.keys()], insert);
       return uids;
     } catch (error) {
-      await Promise.all(uploads.map((each) => each.abort()));
+      abandonStreams(Array.isArray(tasks) ? tasks : [lastTaken], error);
+      await uploads.abort();
       throw error;
     }
   }
@@ -596,33 +603,34 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return settled;
   }
 
-  /** Opens the task's output file with this name, or else its input file. It does not wait for the task. */
-  async openFile(target: TaskTarget, name: string, options: FileOptions = {}): Promise<OpenedFile> {
+  /** Opens an output of the task by name, or an input with `input`. A `TaskFile` selects either. It does not wait. */
+  async openFile(target: TaskTarget, file: string | TaskFile, options: FileOptions = {}): Promise<OpenedFile> {
     checkOptions(options, fileOptions);
     const { input, signal = new AbortController().signal } = options;
-    return openStored(this.fileCalls(options), { taskId: await this.idOf(target, options), name, input }, signal);
+    const selector = { taskId: await this.idOf(target, options), ...selectFile(file), input };
+    return openStored(this.fileCalls(options), selector, signal);
   }
 
   /** Writes the file that `openFile` would open to a path or a stream. */
   async download(
     target: TaskTarget,
-    name: string,
+    file: string | TaskFile,
     destination: FileDestination,
     options: FileOptions = {},
   ): Promise<TaskFile> {
     checkOptions(options, fileOptions);
-    return downloadTo(destination, (signal) => this.openFile(target, name, { ...options, signal }), options.signal);
+    return downloadTo(destination, (signal) => this.openFile(target, file, { ...options, signal }), options.signal);
   }
 
   /** A signed URL that downloads one file without a token. The task may be unfinished. Default lifetime: 24 h. */
   async fileLink(
     target: TaskTarget,
-    name: string,
+    file: string | TaskFile,
     options: FileOptions & { lifetime?: Span } = {},
   ): Promise<ResultLink> {
     checkOptions(options, { ...fileOptions, lifetime: true });
     const { input, lifetime, signal = new AbortController().signal } = options;
-    const request = { taskId: await this.idOf(target, options), name, input, lifetime };
+    const request = { taskId: await this.idOf(target, options), name: selectFile(file).name, input, lifetime };
     const { url, expireTime } = await this.fileCalls(options)('link', request, signal);
     return { url, expireTime: expireTime! };
   }
@@ -853,7 +861,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   protected async finished(selector: Selector, options: CallSettings): ReturnType<Waits['wait']> {
     const task = await this.waits.wait(selector, waitTimeOf(options), options.signal);
     if (isFinished(task.state)) return task;
-    throw new PenstockError('DEADLINE_EXCEEDED', `task ${task.taskId} is not finished yet: it is ${task.state}`);
+    const state = isUid(task.taskId)
+      ? 'the relay has not enqueued its row; check that the transaction has committed and that penstock-relay runs'
+      : `it is ${task.state}`;
+    throw new PenstockError('DEADLINE_EXCEEDED', `task ${task.taskId} is not finished yet: ${state}`);
   }
 
   /** @internal */
@@ -884,13 +895,13 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     });
   }
 
-  private async upload(specs: readonly TaskSpecInit[], options?: CallSettings, keepFor?: number): Promise<Uploads> {
-    // An invalid task fails before its streams are read.
-    const check = (spec: TaskSpecInit): void => checkSpec(withOwnPayload(spec), Infinity);
-    if (specs.length === 1) check(specs[0]!);
-    else mapTasks(specs, check);
-    const uploads = new Uploads(this.fileCalls(options), options?.signal);
-    await uploadInputs(uploads, specs, keepFor);
+  private async upload(
+    specs: readonly TaskSpecInit[],
+    options?: CallSettings,
+    keepFor?: number,
+  ): Promise<InputUploads> {
+    const uploads = new InputUploads(this.fileCalls(options), options?.signal, keepFor);
+    await uploads.storeAll(specs);
     return uploads;
   }
 

@@ -1,7 +1,7 @@
 import type { EnqueuedTask } from './client';
 import { withNumericCost } from './costs/check';
 import { invalidField, shown } from './errors';
-import { deferStreamErrors } from './files/inputs';
+import { abandonStreams, deferStreamErrors } from './files/inputs';
 import type { NewTask } from './task_types';
 
 /**
@@ -20,9 +20,17 @@ export function enqueueThrough(
   tasks: readonly NewTask[],
   send: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,
 ): Promise<EnqueuedTask[]> {
-  if (middleware.length === 0) return enter(middleware, tasks, send);
+  const enqueued = enter(middleware, middleware.length === 0 ? tasks : tasks.map(withNumericCost), send);
+  if (!tasks.some(hasFiles)) return enqueued;
   deferStreamErrors(tasks);
-  return enter(middleware, tasks.map(withNumericCost), send);
+  return enqueued.catch((error: unknown) => {
+    abandonStreams(tasks, error);
+    throw error;
+  });
+}
+
+function hasFiles(task: NewTask | undefined): boolean {
+  return task?.files !== undefined;
 }
 
 async function enter(

@@ -6,7 +6,7 @@ import { PassThrough } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Worker, type Handler, type Task, type TaskOptions } from '../src/index';
+import { Worker, type Handler, type Task, type TaskFile, type TaskOptions } from '../src/index';
 import { fakeTask, TestQueue } from '../src/testing';
 import { patterned, temporaryDirectory, textOf } from './files_setup';
 import { forever } from './worker_setup';
@@ -35,13 +35,16 @@ test('only the completing attempt publishes its files, with those that a checkpo
   await assert.rejects(queue.client.openFile(task, 'in.csv'), { code: 'NOT_FOUND', message: /before-1/ });
 });
 
-test('an output hides the input of its name, and is not readable early', async () => {
+test('a name selects only an output unless the caller asks for the input, and a TaskFile selects either', async () => {
   const { queue, task } = await runOne((_, task) => task.attach('in.csv', Buffer.from('new')), { keepInput: true });
   assert.equal(await textOf(queue.client.openFile(task, 'in.csv')), 'new');
   assert.equal(await textOf(queue.client.openFile(task, 'in.csv', { input: true })), 'rows');
   assert.deepEqual(task.result, task.files![0]);
-  const unfinished = await queue.client.enqueue('q', 't');
-  await assert.rejects(unfinished.openFile('out'), { code: 'FAILED_PRECONDITION' });
+  assert.equal(await textOf(queue.client.openFile(task, task.inputFiles![0]!)), 'rows');
+  const unfinished = await queue.client.enqueue('q', 't', 1, { files });
+  await assert.rejects(unfinished.openFile('in.csv'), { code: 'FAILED_PRECONDITION', message: /input: true/ });
+  const dead = await runOne(() => assert.fail());
+  await assert.rejects(dead.queue.client.openFile(dead.task, 'in.csv'), { code: 'NOT_FOUND' });
 });
 
 test('an uncaught error rejects the task only if a retry would repeat it', async (t) => {
@@ -140,4 +143,29 @@ test('a test queue links the files that a broker would link, also by a uid in an
   assert.equal(await textOf(queue.client.openFile(spelled, 'out #1')), 'done');
   await assert.rejects(queue.client.fileLink(uid, 'other'), { code: 'NOT_FOUND', message: /out #1/ });
   await assert.rejects(queue.client.fileLink('none', 'out #1'), { code: 'NOT_FOUND' });
+});
+
+test('a handler reads any file whose TaskFile it has, and an input that it returns becomes an output', async () => {
+  const worker = new Worker({ queues: ['q'] })
+    .handle('t', (_, task) => (task.enqueue('q', 'next', task.files['in.csv']), { echo: task.files['in.csv'] }))
+    .handle('next', (file, task) => textOf(task.open(file as TaskFile)).then((text) => assert.equal(text, 'rows')));
+  const { client } = new TestQueue({ worker, inline: true });
+  const task = await client.enqueue('q', 't', 1, { files: { ...files, other: Buffer.of(1) } });
+  assert.deepEqual(
+    (await client.get(task)).files!.map(({ name }) => name),
+    ['in.csv'],
+  );
+});
+
+test('follow-up tasks that differ only in their files are not repeats of those in a checkpoint', async () => {
+  const { queue } = await runOne(async (_, task) => {
+    const file = await task.attach(`out-${task.attempt}`, Buffer.of(task.attempt));
+    task.enqueue('other', 'next', 1, { files: { a: file } });
+    task.saveCheckpoint('saved');
+    if (task.attempt === 1) throw new Error('again');
+  });
+  assert.deepEqual(
+    queue.enqueued('next').map(({ files }) => files!['a']!.data[0]),
+    [1, 2],
+  );
 });

@@ -1,7 +1,9 @@
 // Uploads and downloads, against an in-memory store whose responses the tests can delay or corrupt.
 import assert from 'node:assert/strict';
 import { createReadStream, createWriteStream, openAsBlob, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { lstat, stat, symlink, truncate } from 'node:fs/promises';
+import { lstat, stat, symlink, truncate, utimes } from 'node:fs/promises';
+import { IncomingMessage } from 'node:http';
+import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough, Readable, Writable } from 'node:stream';
 import { test } from 'node:test';
@@ -16,6 +18,7 @@ import { forever, latch } from './worker_setup';
 
 type Interceptor = (method: string, request: UploadFileRequestInit, send: () => Promise<unknown>) => Promise<unknown>;
 
+const input = { input: true };
 const mebibyte = 1 << 20;
 const large = patterned(3 * mebibyte + 5);
 
@@ -52,7 +55,7 @@ test('every kind of source is stored completely', async (t) => {
     text: { source: Readable.from([String(large)]), contentType: 'text/x-own' },
   };
   const task = await client.enqueue('q', 't', 1, { files });
-  for (const name of Object.keys(files)) assert.ok(large.equals(await bytesOf(task.openFile(name))), name);
+  for (const name of Object.keys(files)) assert.ok(large.equals(await bytesOf(task.openFile(name, input))), name);
   const stored = queue.assertEnqueued('t').files!;
   assert.deepEqual([stored['blob']!.content_type, stored['text']!.content_type], ['text/x-blob', 'text/x-own']);
 });
@@ -61,7 +64,7 @@ test('sizes at the borders of parts', async () => {
   const { client } = setUp();
   for (const size of [0, 1, 65_535, 65_536, 65_537, mebibyte, 65_536 + mebibyte]) {
     const task = await client.enqueue('q', 't', 1, { files: { a: patterned(size) } });
-    assert.ok(patterned(size).equals(await bytesOf(task.openFile('a'))), String(size));
+    assert.ok(patterned(size).equals(await bytesOf(task.openFile('a', input))), String(size));
   }
 });
 
@@ -119,17 +122,22 @@ test('definitions, schedules, updates and the steps of a graph refuse what they 
   await assert.rejects(client.enqueueWorkflow(flow), /filesFrom/);
 });
 
-test("a failed call deletes its uploads, and leaves the caller's streams open", async () => {
+test('a failed call deletes its uploads, and fails its streams, except for a request that needs a response', async () => {
   const { client, queue, log } = setUp((_, { offset }, send) =>
     offset ? Promise.reject(new PenstockError('RESOURCE_EXHAUSTED', 'the disk is full')) : send(),
   );
-  const node = new PassThrough();
+  const [node, unread, later] = [new PassThrough(), new PassThrough(), new PassThrough()];
   node.write(large);
-  const web = new ReadableStream({ start: (controller) => controller.enqueue(large), cancel: () => assert.fail() });
-  for (const stalled of [node, web])
-    await assert.rejects(client.enqueue('q', 't', 1, { files: { small: Buffer.of(1), stalled } }), /disk is full/);
-  await setImmediate();
-  assert.deepEqual([node.destroyed, web.locked, queue.enqueued()], [false, false, []]);
+  const cancelled = latch<Error>();
+  const web = new ReadableStream({ start: (controller) => controller.enqueue(large), cancel: cancelled.open });
+  const request = Object.assign(new IncomingMessage(new Socket()), { method: 'POST' });
+  const files = { small: Buffer.of(1), node, unread, request };
+  await assert.rejects(client.enqueue('q', 't', 1, { files }), /disk is full/);
+  const tasks = [web, later].map((a) => ({ queue: 'q', type: 't', files: { small: Buffer.of(1), a } }));
+  await assert.rejects(client.enqueueAll(tasks), /disk is full/);
+  for (const error of [node.errored, unread.errored, later.errored, await cancelled])
+    assert.match(String(error), /full/);
+  assert.deepEqual([request.destroyed, queue.enqueued()], [false, []]);
   assert.equal(log.filter((method) => method === 'abort').length, 4);
 });
 
@@ -185,21 +193,47 @@ test('a stream that fails while middleware or an earlier task runs fails the cal
   }
 });
 
-test('small files are uploaded 8 at a time, and all are deleted if one fails', async () => {
-  let [inFlight, most] = [0, 0];
-  const { client, log } = setUp(async (_, { name }, send) => {
-    if (name === 'bad') throw new PenstockError('RESOURCE_EXHAUSTED', 'the disk is full');
-    most = Math.max(most, ++inFlight);
+test('small files are sent 16 at a time, also across tasks, each before its path is reused', async (t) => {
+  const path = join(temporaryDirectory(t), 'reused');
+  const numbers = Array.from({ length: 20 }, (_, at) => at);
+  function* tasks(): Iterable<NewTask> {
+    for (const at of numbers) {
+      writeFileSync(path, Buffer.of(at));
+      yield { queue: 'q', type: 't', files: { a: path } };
+    }
+  }
+  const inMemory = numbers.map((at) => ({ queue: 'q', type: 't', files: { a: Readable.from([Buffer.of(at)]) } }));
+  for (const call of [
+    (client: Client) => client.enqueueMany(inMemory),
+    (client: Client) => client.enqueueAllIn(() => undefined, tasks()),
+    (client: Client) => client.enqueueAll(numbers.map((at) => ({ ...inMemory[0]!, files: { a: Buffer.of(at) } }))),
+  ]) {
+    const [full, release] = [latch(), latch()];
+    const { client, queue, log } = setUp((_, __, send) => (log.length === 16 && full.open(), release.then(send)));
+    const enqueued = call(client);
+    await full;
     await setImmediate();
-    return send().finally(() => inFlight--);
+    assert.equal(log.length, 16);
+    release.open();
+    await enqueued;
+    assert.deepEqual(
+      queue.enqueued().map(({ files }) => files!['a']!.data[0]),
+      numbers,
+    );
+  }
+});
+
+test('enqueueAll stores the tasks before a failed upload, and deletes the uploads of the others', async () => {
+  const lastIsSent = latch();
+  const { client, queue, log } = setUp(async (_, { name }, send) => {
+    if (name === 'last') lastIsSent.open();
+    if (name !== 'bad') return send();
+    await lastIsSent;
+    throw new PenstockError('RESOURCE_EXHAUSTED', 'the disk is full');
   });
-  const small = Array.from({ length: 20 }, (_, at) => [String(at), Buffer.of(at)] as const);
-  const task = await client.enqueue('q', 't', 1, { files: Object.fromEntries(small) });
-  assert.deepEqual([most, await bytesOf(task.openFile('19'))], [8, Buffer.of(19)]);
-  log.length = 0;
-  const files = { a: Buffer.of(1), bad: Buffer.of(2), c: Buffer.of(3) };
-  await assert.rejects(client.enqueue('q', 't', 1, { files }), /disk is full/);
-  assert.deepEqual(log, ['upload', 'upload', 'upload', 'abort', 'abort']);
+  const tasks = ['first', 'bad', 'last'].map((name) => ({ queue: 'q', type: 't', files: { [name]: Buffer.of(1) } }));
+  await assert.rejects(client.enqueueAll(tasks), /stopped at tasks\[1\].*disk is full/);
+  assert.deepEqual([queue.enqueued().length, log], [1, ['upload', 'upload', 'upload', 'abort']]);
 });
 
 test('a flowing stream is refused, because its start may be lost', async () => {
@@ -216,11 +250,11 @@ test('a flowing stream is refused, because its start may be lost', async () => {
   await assert.rejects(client.enqueue('q', 't', 1, { files: { first: first(), observed } }), /'data' listener/);
 });
 
-test('a path whose size changes during its upload is refused', async (t) => {
+test('a path that changes during its upload is refused', async (t) => {
   const path = join(temporaryDirectory(t), 'changing');
-  for (const size of [100_000, large.length + 1]) {
+  for (const change of [() => truncate(path, 100_000), () => truncate(path, 4 * mebibyte), () => utimes(path, 1, 1)]) {
     writeFileSync(path, large);
-    const { client, log } = setUp((_, __, send) => truncate(path, size).then(send));
+    const { client, log } = setUp((_, __, send) => change().then(send));
     const expected = { code: 'FAILED_PRECONDITION', message: /changed while it was read/ };
     await assert.rejects(client.enqueue('q', 't', 1, { files: { path } }), expected);
     assert.equal(log.at(-1), 'abort');
@@ -279,17 +313,17 @@ test('a download writes to a path or a stream, which stays open', async (t) => {
   const { client } = setUp();
   const task = await client.enqueue('q', 't', 1, { files: { a: large } });
   const directory = temporaryDirectory(t);
-  assert.equal((await task.download('a', join(directory, 'out'))).size, large.length);
+  assert.equal((await task.download('a', join(directory, 'out'), input)).size, large.length);
   assert.ok(large.equals(readFileSync(join(directory, 'out'))));
-  await assert.rejects(task.download('a', directory), /not a regular file/);
+  await assert.rejects(task.download('a', directory, input), /not a regular file/);
   const chunks: Buffer[] = [];
   const node = new Writable({ write: (chunk, _, done) => done(void chunks.push(chunk)) });
   const web = new WritableStream({ write: (chunk) => void chunks.push(chunk) });
-  for (const stream of [node, web]) await task.download('a', stream);
+  for (const stream of [node, web]) await task.download('a', stream, input);
   assert.ok(Buffer.concat([large, large]).equals(Buffer.concat(chunks)));
   assert.deepEqual([node.writable, node.eventNames(), web.locked], [true, [], false]);
   const failing = new Writable({ write: (_, __, done) => done(new Error('broken pipe')) });
-  await assert.rejects(task.download('a', failing), /broken pipe/);
+  await assert.rejects(task.download('a', failing, input), /broken pipe/);
 });
 
 test('a download follows a symbolic link, keeps the permissions, and names a missing directory', async (t) => {
@@ -298,10 +332,10 @@ test('a download follows a symbolic link, keeps the permissions, and names a mis
   const [link, target] = [join(directory, 'link'), join(directory, 'target')];
   writeFileSync(target, 'old', { mode: 0o600 });
   await symlink(target, link);
-  await task.download('a', link);
+  await task.download('a', link, input);
   assert.ok((await lstat(link)).isSymbolicLink());
   assert.deepEqual([readFileSync(target, 'utf8'), (await stat(target)).mode & 0o777], ['new', 0o600]);
-  await assert.rejects(task.download('a', join(directory, 'none', 'out')), /directory '.*none' does not exist/);
+  await assert.rejects(task.download('a', join(directory, 'none', 'out'), input), /directory '.*none' does not exist/);
 });
 
 test('a destination that fails before the first response fails the download, and not the process', async (t) => {
@@ -309,7 +343,7 @@ test('a destination that fails before the first response fails the download, and
   const { client } = setUp((method, _, send) => (method === 'read' ? closed.then(send) : send()));
   const task = await client.enqueue('q', 't', 1, { files: { a: large } });
   const destination = createWriteStream(join(temporaryDirectory(t), 'none', 'out')).on('close', closed.open);
-  await assert.rejects(task.download('a', destination), { code: 'ENOENT' });
+  await assert.rejects(task.download('a', destination, input), { code: 'ENOENT' });
 });
 
 for (const [problem, corrupt] of Object.entries({
@@ -324,7 +358,10 @@ for (const [problem, corrupt] of Object.entries({
     const task = await client.enqueue('q', 't', 1, { files: { a: large } });
     const directory = temporaryDirectory(t);
     writeFileSync(join(directory, 'out'), 'before');
-    await assert.rejects(task.download('a', join(directory, 'out')), { code: 'DATA_LOSS', message: RegExp(problem) });
+    await assert.rejects(task.download('a', join(directory, 'out'), input), {
+      code: 'DATA_LOSS',
+      message: RegExp(problem),
+    });
     assert.deepEqual([readdirSync(directory), readFileSync(join(directory, 'out'), 'utf8')], [['out'], 'before']);
   });
 }
@@ -333,7 +370,7 @@ test('an opened file reads only a few parts ahead of its consumer', async () => 
   const { client, log } = setUp();
   const task = await client.enqueue('q', 't', 1, { files: { a: Buffer.alloc(12 * mebibyte) } });
   log.length = 0;
-  const content = await task.openFile('a');
+  const content = await task.openFile('a', input);
   content.read(0);
   await setImmediate();
   assert.deepEqual([log.length, content.file.size], [4, 12 * mebibyte]);

@@ -6,6 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import { Client, Workflow, type OutboxRow } from '../src/index';
 import { TestQueue } from '../src/testing';
 import { byExtension } from '../src/testing/content_types';
+import { Checkpoints } from '../src/worker/checkpoints';
 import { bytesOf, patterned, temporaryDirectory, textOf } from './files_setup';
 import { broker, client, makeWorker, noBackoff, useBroker } from './worker_setup';
 
@@ -56,6 +57,36 @@ test("a step's files outlast its run, unless the step fails", async (t) => {
     task.files!.map(({ name }) => name),
     ['kept', 'outside'],
   );
+});
+
+test('a checkpoint keeps exactly the files before it, although its report is slow', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.handle('t', async (_, task) => {
+    if (task.checkpoint !== undefined) return;
+    await task.attach('state', Buffer.from('saved'));
+    // A slow session delivers the checkpoint only with the outcome.
+    const checkpoints: (() => void)[] = [];
+    const send = Checkpoints.prototype['sendWithSession'];
+    t.mock.method(
+      Checkpoints.prototype,
+      'sendWithSession' as never,
+      function (this: Checkpoints, ...args: Parameters<typeof send>) {
+        checkpoints.push(() => send.apply(this, args));
+      } as never,
+    );
+    task.saveCheckpoint('first');
+    await task.attach('state', Buffer.from('unsaved'));
+    checkpoints.forEach((deliver) => deliver());
+    throw new Error('again');
+  });
+  worker.start();
+  const task = await client.wait(await client.enqueue(queue, 't', 1, noBackoff));
+  assert.equal(await textOf(client.openFile(task, task.files![0]!)), 'saved');
+});
+
+test('a wait for an outbox row says that the relay has not enqueued it', async () => {
+  const uid = await client.enqueueIn(() => Promise.resolve(1), { queue: 'outbox', type: 't' });
+  await assert.rejects(client.wait(uid, { timeout: 1 }), { code: 'DEADLINE_EXCEEDED', message: /penstock-relay/ });
 });
 
 test('a map gives its files to all children, and a child refuses other sources', async (t) => {
@@ -118,7 +149,7 @@ test('an outbox row refers to uploads that wait for days', async () => {
   await client.enqueueIn((row) => Promise.resolve(rows.push(row)), { queue: 'outbox', type: 't', files });
   await broker.advance('6d');
   const task = await client.enqueue('outbox', 't', 1, { files: JSON.parse(rows[0]!.options).files });
-  assert.equal(await textOf(task.openFile('in')), 'input');
+  assert.equal(await textOf(task.openFile('in', { input: true })), 'input');
 });
 
 test('a task with files is not spooled', async (t) => {

@@ -28,3 +28,11 @@ export function asStoredFile(value: unknown): api.TaskFile | undefined {
   const complete = [name, sha256, fileId].every((field) => typeof field === 'string' && field !== '');
   return complete ? ({ name, contentType, size: Number(size), sha256, fileId } as api.TaskFile) : undefined;
 }
+
+/** The fields of a request that select a file. */
+export function selectFile(file: unknown): { name: string; fileId?: string } {
+  if (typeof file === 'string') return { name: file };
+  const stored = asStoredFile(file);
+  if (stored !== undefined) return { name: stored.name, fileId: stored.fileId };
+  throw invalidField('file', `must be a file's name or a TaskFile, got ${shown(file)}`);
+}

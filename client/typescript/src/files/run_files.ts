@@ -88,7 +88,7 @@ export class RunFiles {
 
   private selectorOf(file: string | TaskFile): FileSelector {
     const stored = asStoredFile(file);
-    if (stored !== undefined) return { fileId: stored.fileId };
+    if (stored !== undefined) return { name: stored.name, fileId: stored.fileId };
     if (typeof file !== 'string')
       throw markPermanent(invalidField('file', `must be the name of an input or a TaskFile, got ${shown(file)}`));
     const inputs = this.task.delivery.spec!.files;
@@ -108,6 +108,7 @@ export class RunFiles {
       const file = draft.content
         ? await uploads.upload(draft, await draft.content.inspect(), target)
         : asStoredFile(draft)!;
+      await this.task.flushCheckpoint();
       // The step's next attempt may have started.
       if (body?.failed) this.checkRunning(body);
       await this.calls('attach', { taskId, fencingToken, file, step: body?.operation!.name }, this.stop.signal);

@@ -72,9 +72,11 @@ export function deferError(given: unknown): void {
 export function abandon(given: unknown, error: Error): void {
   const source = withoutOptions(given);
   deferError(source);
-  if (isNodeStream(source)) source.destroy(error);
+  // Destroying the request of an HTTP server would close its connection before the response.
+  const isRequest = typeof (Object(source) as { method?: unknown }).method === 'string';
+  if (isNodeStream(source) && !source.readableEnded && !isRequest) source.destroy(error);
   // This fails only for a stream that has another reader, or an error of its own.
-  else if (isWebStream(source)) void Promise.allSettled([(source as Partial<ReadableStream>).cancel?.(error)]);
+  if (isWebStream(source)) void Promise.allSettled([(source as Partial<ReadableStream>).cancel?.(error)]);
 }
 
 function hasOptions(given: unknown): given is { source: unknown; contentType?: string } {
@@ -135,7 +137,8 @@ async function* readPath(path: string): AsyncGenerator<Uint8Array> {
     const buffer = Buffer.allocUnsafeSlow(Math.min(before.size || Infinity, readBytesMax));
     for (let count; (count = (await file.read(buffer, 0, buffer.length, null)).bytesRead) > 0;)
       yield buffer.subarray(0, count);
-    if (!before.isFile() || (await file.stat()).size === before.size) return;
+    const after = await file.stat();
+    if (!before.isFile() || (after.size === before.size && after.mtimeMs === before.mtimeMs)) return;
     const problem = `the file '${path}' changed while it was read; finish writing it first`;
     throw new PenstockError('FAILED_PRECONDITION', problem);
   } finally {

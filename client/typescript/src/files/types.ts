@@ -46,6 +46,6 @@ export interface OpenedFile extends Readable {
 
 /** `timeout` limits each request, not the whole file. */
 export interface FileOptions extends CallSettings {
-  /** Selects the input even if an output has the same name. */
+  /** The name is that of an input. Default: of an output. */
   input?: boolean | undefined;
 }

@@ -5,8 +5,8 @@ import { abortTimeout, linkSignal, untilAborted, type FileCalls } from './calls'
 import { Parts, type DraftFile } from './source';
 
 /** Any broker accepts this much. */
-export const firstPartBytes = 64 << 10;
-export const partsInFlight = 8;
+const firstPartBytes = 64 << 10;
+const partsInFlight = 8;
 
 export type UploadTarget = Pick<api.UploadFileRequestInit, 'queue' | 'keepFor' | 'taskId' | 'fencingToken'>;
 
@@ -19,14 +19,20 @@ export class Uploads {
     private readonly signal: AbortSignal | undefined,
   ) {}
 
-  async upload(draft: DraftFile, sizeHint: number | undefined, target: UploadTarget): Promise<api.TaskFile> {
+  /** `onRead` is called before the request of a file that needs only one. */
+  async upload(
+    draft: DraftFile,
+    sizeHint: number | undefined,
+    target: UploadTarget,
+    onRead?: (size: number) => void,
+  ): Promise<api.TaskFile> {
     this.signal?.throwIfAborted();
     const { name, contentType, content } = draft;
     const chunks = content!.open();
     const stop = new AbortController();
     const unlink = linkSignal(this.signal, stop);
     try {
-      const sending = this.send(new Parts(name, chunks), { ...target, name, contentType, sizeHint }, stop);
+      const sending = this.send(new Parts(name, chunks), { ...target, name, contentType, sizeHint }, stop, onRead);
       // A stream may stall indefinitely.
       return await untilAborted(sending, stop.signal);
     } finally {
@@ -42,12 +48,18 @@ export class Uploads {
     await Promise.allSettled(this.started.splice(0).map((request) => this.calls('abort', request, signal)));
   }
 
-  private async send(parts: Parts, header: api.UploadFileRequestInit, stop: AbortController): Promise<api.TaskFile> {
+  private async send(
+    parts: Parts,
+    header: api.UploadFileRequestInit,
+    stop: AbortController,
+    onRead: ((size: number) => void) | undefined,
+  ): Promise<api.TaskFile> {
     const { signal } = stop;
     const hash = createHash('sha256');
     let data = await parts.read(firstPartBytes, signal);
     hash.update(data);
     const sha256 = data.length < firstPartBytes ? hash.digest('hex') : undefined;
+    if (sha256 !== undefined) onRead?.(data.length);
     const { file, partSize } = await this.calls('upload', { ...header, data, sha256 }, signal);
     const { fileId } = file!;
     this.started.push({ queue: header.queue, fileId });

@@ -4,10 +4,12 @@ import { withNumericCost } from '../costs/check';
 import { enqueueThrough, type EnqueueMiddleware } from '../enqueue_middleware';
 import { inTask, invalidField, PenstockError, shown } from '../errors';
 import { untilAborted } from '../files/calls';
-import { deferStreamErrors, needsUpload } from '../files/inputs';
+import type { InputUploads } from '../files/input_uploads';
+import { abandonStreams, deferStreamErrors, draftsOf, needsUpload } from '../files/inputs';
 import { encodeTaskSpec, type TaskSpecInit } from '../gen/messages';
 import { encodeValue, type Codecs } from '../payload';
 import { withOwnPayload } from '../propagation/descendants';
+import { elapsed } from '../rpc/pause';
 import type { Items } from '../steps/types';
 import { checkIsTask, uploadableSpecOf } from '../task_spec';
 import type { NewTask } from '../task_types';
@@ -18,6 +20,12 @@ import { PartialEnqueueError } from './partial_enqueue';
 
 const requestTasksMax = 1000;
 const requestBytesMax = 1 << 20;
+/** The most that the description of an uploaded file adds to its task. */
+const fileOverhead = 300;
+/** An upload expires, so its task does not wait long for the tasks of a slow iterator. */
+const uploadWait = 1000;
+
+type Measured<Item> = [item: Item, bytes: number];
 
 export interface EnqueueAllLinks {
   middleware: readonly EnqueueMiddleware[];
@@ -25,8 +33,7 @@ export interface EnqueueAllLinks {
   signal: AbortSignal | undefined;
   /** One atomic request. A `divisible` one does not wait for room in a queue. */
   send: (specs: readonly TaskSpecInit[] & { divisible: boolean }) => Promise<EnqueuedTask[]>;
-  /** Uploads the task's files, and then calls `send`. */
-  withUploads: (spec: TaskSpecInit, send: () => Promise<void>) => Promise<void>;
+  newUploads: () => InputUploads;
 }
 
 export function checkIterable(tasks: unknown): void {
@@ -51,6 +58,8 @@ export class EnqueueAll {
   private readonly stored: EnqueuedTask[] = [];
   private unknown = 0;
   private readonly scratch = new Writer();
+  private lastTaken: NewTask | undefined;
+  private sentAt = elapsed();
 
   constructor(private readonly links: EnqueueAllLinks) {}
 
@@ -63,13 +72,14 @@ export class EnqueueAll {
       await (middleware.length === 0 ? this.store(items) : this.storeThroughMiddleware(items));
       return this.stored;
     } catch (error) {
+      abandonStreams(Array.isArray(tasks) ? tasks : [this.lastTaken], error);
       throw this.explain(error);
     }
   }
 
   private async storeThroughMiddleware(tasks: Items<NewTask>): Promise<void> {
     const { stored } = this;
-    for await (const chunk of this.chunksOf(tasks, (task) => this.estimate(task))) {
+    for await (const chunk of this.chunksOf(tasks, (task) => this.estimate(task, Array.isArray(tasks)))) {
       const first = stored.length;
       const returned = await enqueueThrough(this.links.middleware, chunk, async (final) => {
         // Middleware that retries must not store a task twice.
@@ -81,39 +91,54 @@ export class EnqueueAll {
   }
 
   private async store(tasks: Items<NewTask>): Promise<void> {
-    for await (const specs of this.chunksOf(tasks, (task) => this.encode(task))) {
-      if (needsUpload(specs[0]!)) await this.links.withUploads(specs[0]!, () => this.send(specs));
-      else await this.send(specs);
+    const uploads = this.links.newUploads();
+    try {
+      for await (const specs of this.chunksOf(tasks, (task) => this.encode(task, uploads))) {
+        const failure = await uploads.firstFailure();
+        const failed = failure === undefined ? -1 : specs.indexOf(failure.spec);
+        if (failed !== 0) await this.send(failed < 0 ? specs : specs.slice(0, failed), uploads);
+        if (failed >= 0) throw failure!.error;
+        this.sentAt = elapsed();
+      }
+    } catch (error) {
+      await uploads.abort();
+      throw error;
     }
   }
 
   /** Halves a rejected request, until only the first unacceptable task is left. */
-  private async send(specs: readonly TaskSpecInit[]): Promise<void> {
+  private async send(specs: readonly TaskSpecInit[], uploads: InputUploads): Promise<void> {
     this.links.signal?.throwIfAborted();
     try {
       this.stored.push(...(await this.links.send(Object.assign([...specs], { divisible: specs.length > 1 }))));
       this.unknown = 0;
+      uploads.keep(specs);
     } catch (error) {
       const outcome = outcomeOf(error);
-      if (outcome === 'unknown') this.unknown = specs.length;
+      if (outcome === 'unknown') {
+        this.unknown = specs.length;
+        uploads.keep(specs);
+      }
       if (outcome !== 'rejected' || specs.length === 1) throw error;
       const half = specs.length >> 1;
-      await this.send(specs.slice(0, half));
-      await this.send(specs.slice(half));
+      await this.send(specs.slice(0, half), uploads);
+      await this.send(specs.slice(half), uploads);
     }
   }
 
   /** If the iterator or `measure` throws, the tasks before that one are still yielded. */
   private async *chunksOf<Item>(
     tasks: Items<NewTask>,
-    measure: (task: NewTask) => [item: Item, bytes: number],
+    measure: (task: NewTask) => Measured<Item> | Promise<Measured<Item>>,
   ): AsyncIterable<Item[]> {
     let chunk: Item[] = [];
     let bytes = 0;
     try {
       for await (const task of tasks) {
+        this.lastTaken = task;
         this.links.signal?.throwIfAborted();
-        const [item, size] = measure(task);
+        const measured = measure(task);
+        const [item, size] = measured instanceof Promise ? await measured : measured;
         if (chunk.length > 0 && bytes + size > requestBytesMax) {
           yield chunk;
           [chunk, bytes] = [[], 0];
@@ -131,20 +156,31 @@ export class EnqueueAll {
     if (chunk.length > 0) yield chunk;
   }
 
-  /** A task with uploads gets a request of its own, so that its streams are read before the iterator continues. */
-  private encode(task: NewTask): [TaskSpecInit, number] {
+  private encode(task: NewTask, uploads: InputUploads): Measured<TaskSpecInit> | Promise<Measured<TaskSpecInit>> {
     const spec = withOwnPayload(uploadableSpecOf(task, this.links.codecs));
     this.scratch.pos = 0;
     encodeTaskSpec(this.scratch, spec);
-    return [spec, needsUpload(spec) ? Infinity : this.scratch.pos];
+    return needsUpload(spec) ? this.readFiles(spec, this.scratch.pos, uploads) : [spec, this.scratch.pos];
   }
 
-  /** Bounds the memory of the tasks that middleware gets at once. It may still make a payload encodable. */
-  private estimate(task: NewTask): [NewTask, number] {
+  /** The iterator may reuse a path or close a stream once it continues. The files count towards the request's size. */
+  private async readFiles(spec: TaskSpecInit, bytes: number, uploads: InputUploads): Promise<Measured<TaskSpecInit>> {
+    const drafts = draftsOf(spec);
+    await uploads.inspect(spec);
+    await uploads.read(spec);
+    if (uploads.hasFailed || elapsed() - this.sentAt > uploadWait) return [spec, Infinity];
+    return [spec, drafts.reduce((sum, { size = 0 }) => sum + size + fileOverhead, bytes)];
+  }
+
+  /**
+   * Bounds the memory of the tasks that middleware gets at once. It may still make a payload encodable. An iterator
+   * continues only once the files of its task are read.
+   */
+  private estimate(task: NewTask, isArray: boolean): Measured<NewTask> {
     checkIsTask(task);
     const codec = this.links.codecs?.[task.type]?.payload;
     const size = orElse(() => encodeValue(task.payload, codec, 'payload').bytes?.length ?? 0, 0);
-    return [withNumericCost(task), task.files === undefined ? size : Infinity];
+    return [withNumericCost(task), task.files === undefined || isArray ? size : Infinity];
   }
 
   private explain(cause: unknown): PartialEnqueueError {

@@ -95,6 +95,11 @@ export class OutputWriter {
     if (this.unseen.size === 0) this.buffer.addCheckpoint(checkpoint);
   }
 
+  /** Resolves when the writes so far are stored or dropped. */
+  flush(): Promise<void> {
+    return this.buffer.flush();
+  }
+
   /** Rejects if items are missing without the handler's knowledge, because a stored step never emits them again. */
   async flushBeforeStep(): Promise<void> {
     await this.buffer.flush();

@@ -21,6 +21,8 @@ interface Content {
   parts: Buffer[];
   size: number;
   belongsToTask: boolean;
+  /** As its upload has returned it. */
+  file?: api.TaskFile;
 }
 
 interface FilesOfTask {
@@ -86,7 +88,7 @@ export class FileStore {
   }
 
   /** An attempt has ended, and left the task in `state`. Returns the task's outputs. */
-  onEnd({ taskId, state, spec }: api.Task): api.TaskFile[] {
+  onEnd({ taskId, state, spec, result }: api.Task): api.TaskFile[] {
     const task = this.tasks.get(taskId)!;
     task.token = undefined;
     task.finished = state === 'completed' || state === 'dead';
@@ -94,6 +96,8 @@ export class FileStore {
       task.attached = new Map(task.finished ? [] : task.kept);
       return [];
     }
+    for (const file of task.inputs)
+      if (result.includes(file.fileId) && !task.attached.has(file.name)) task.attached.set(file.name, file);
     if (!spec!.keepInput) task.inputs = [];
     return this.attachedTo(taskId);
   }
@@ -111,7 +115,7 @@ export class FileStore {
     const { name, fileId = randomUUID(), sha256 = '', sizeHint = 0, data = '' } = request;
     checkFileName(name, 'name');
     if (request.taskId !== undefined) this.running(request);
-    const content = this.contents.get(fileId) ?? { parts: [], size: 0, belongsToTask: false };
+    const content: Content = this.contents.get(fileId) ?? { parts: [], size: 0, belongsToTask: false };
     if (Math.max(sizeHint, content.size + data.length) > fileBytesMax) {
       this.contents.delete(fileId);
       const problem = `the file '${name}' exceeds the limit of ${fileBytesMax} bytes (limits.file)`;
@@ -121,7 +125,8 @@ export class FileStore {
     content.size += data.length;
     this.contents.set(fileId, content);
     const contentType = request.contentType || contentTypeOf(name);
-    return { file: { name, contentType, size: content.size, sha256, fileId }, partSize };
+    content.file = { name, contentType, size: content.size, sha256, fileId };
+    return { file: content.file, partSize };
   }
 
   private abort({ fileId = '' }: api.AbortUploadRequestInit): api.AbortUploadResponse {
@@ -141,23 +146,36 @@ export class FileStore {
   }
 
   private read(request: api.ReadFileRequestInit): api.ReadFileResponse {
-    const { taskId = '', name, fileId, offset = 0, length = partSize } = request;
+    const { offset = 0, length = partSize } = request;
+    const file = this.select(request);
+    return { file, data: Buffer.from(this.dataOf(file).subarray(offset, offset + length)) };
+  }
+
+  private select(request: api.ReadFileRequestInit): api.TaskFile {
+    const { taskId = '', name, fileId, input } = request;
     const isHandler = request.fencingToken !== undefined;
     const task = isHandler ? this.running(request) : this.find(taskId);
-    const hasOutputs = (isHandler || task.finished) && !request.input;
-    const files = [...(hasOutputs ? task.attached.values() : []), ...task.inputs];
-    const file = files.find((each) => (fileId === undefined ? each.name === name : each.fileId === fileId));
-    if (file !== undefined) return { file, data: Buffer.from(this.dataOf(file).subarray(offset, offset + length)) };
-    const names = files.map((each) => `'${each.name}'`).join(', ') || 'none';
-    const problem = `has no file '${name ?? fileId}'; its files: ${names}`;
-    if (hasOutputs || request.input) throw new PenstockError('NOT_FOUND', `task ${taskId} ${problem}`);
-    throw new PenstockError('FAILED_PRECONDITION', `task ${taskId} is not finished, and ${problem}`);
+    const outputs = task.finished ? [...task.attached.values()] : [];
+    const byId = [...outputs, ...task.inputs].filter((each) => each.fileId === fileId);
+    const named = input ? task.inputs : outputs;
+    const file =
+      fileId === undefined
+        ? named.find((each) => each.name === name)
+        : (byId.find((each) => each.name === name) ??
+          byId[0] ??
+          (isHandler ? this.contents.get(fileId)?.file : undefined));
+    if (file !== undefined) return file;
+    const [kind, hint] = input ? ['input', ''] : ['output', '; to read an input, pass { input: true }'];
+    if (!task.finished && !input && !isHandler)
+      throw new PenstockError('FAILED_PRECONDITION', `task ${taskId} is not finished, so it has no outputs${hint}`);
+    const names = named.map((each) => `'${each.name}'`).join(', ') || 'none';
+    throw new PenstockError('NOT_FOUND', `task ${taskId} has no file '${name}'; its ${kind}s: ${names}${hint}`);
   }
 
   /** Nothing serves the URL. */
   private link({ taskId = '', name, input, lifetime }: api.CreateFileLinkRequestInit): api.CreateFileLinkResponse {
     checkFileName(name, 'name');
-    if (this.find(taskId).finished) this.read({ taskId, name, input, length: 0 });
+    if (this.find(taskId).finished) this.select({ taskId, name, input });
     return {
       url: `https://penstock.invalid/${this.resolve(taskId)}/${encodeURIComponent(name)}`,
       expireTime: new Date(Date.now() + toMillis(lifetime ?? '24h', 'lifetime')),

@@ -45,8 +45,9 @@ export class FollowUps {
     const stored = this.repeatable.pop();
     if (stored === undefined) return false;
     const spec = task();
-    const identity = ({ queue, type, key, group, uniqueKey }: TaskSpecInit): string =>
-      JSON.stringify([queue, type ?? '', key ?? '', group ?? '', uniqueKey?.key ?? '']);
+    const identity = ({ queue, type, key, group, uniqueKey, files = [] }: TaskSpecInit): string =>
+      JSON.stringify([queue, type ?? '', key ?? '', group ?? '', uniqueKey?.key ?? '']) +
+      JSON.stringify(files.map(({ name, sha256 }) => [name, sha256]).sort());
     if (identity(spec) === identity(stored) && stored.payload.equals(Buffer.from(spec.payload ?? ''))) return true;
     this.endRepeats();
     return false;

@@ -226,15 +226,28 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    */
   emit(value: unknown): Promise<void> {
     if (this.#body?.operation!.repeats) return Promise.resolve();
-    if (this.#output === undefined) {
-      this.#output = new OutputWriter(this, this.#links);
-      // The session may still be sending this checkpoint, and the broker would ignore it after the first item.
-      if (!this.#ended) this.#checkpoints?.sendWithOutput();
-    }
-    return this.#output.emit(value, this.#body);
+    return this.#openOutput().emit(value, this.#body);
   }
 
-  /** Opens an input by name, or the `TaskFile` of an input, of a file that this task has attached, or of a child's output. */
+  #openOutput(): OutputWriter {
+    if (this.#output !== undefined) return this.#output;
+    this.#output = new OutputWriter(this, this.#links);
+    // The session may still be sending this checkpoint, and the broker would ignore it after the first item.
+    if (!this.#ended) this.#checkpoints?.sendWithOutput();
+    return this.#output;
+  }
+
+  /**
+   * A checkpoint keeps the files that the broker has when it arrives, so no later file may overtake it. Only the output
+   * stream confirms a checkpoint, and it accepts none from a handler with steps.
+   * @internal
+   */
+  async flushCheckpoint(): Promise<void> {
+    if (this.#checkpoints === undefined || this.hasCalledStep || this.#delivery.hasSteps) return;
+    await this.#openOutput().flush();
+  }
+
+  /** Opens an input by name, or any stored file by its `TaskFile`. */
   open(file: string | TaskFile): Promise<OpenedFile> {
     return this.#openTransfers().open(file);
   }
