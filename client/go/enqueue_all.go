@@ -1,6 +1,7 @@
 package penstock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -20,6 +22,9 @@ import (
 
 // The size of one request of EnqueueAll, and of one statement of EnqueueAllIn.
 const batchTasksMax, batchBytesMax = 1000, 1 << 20
+
+// EnqueueAll ends a request early rather than hold an upload for longer, because the broker deletes it after an hour.
+const uploadHoldMax = time.Minute
 
 // An EnqueueAllError reports where EnqueueAll has stopped. errors.Is and errors.As find its cause.
 type EnqueueAllError struct {
@@ -54,9 +59,11 @@ func (c *Client) EnqueueAll(ctx context.Context, tasks iter.Seq[NewTask]) ([]Enq
 // EnqueueAllSeq2 is EnqueueAll for an iterator that can fail, such as a database cursor. The tasks before its first error
 // are stored.
 func (c *Client) EnqueueAllSeq2(ctx context.Context, tasks iter.Seq2[NewTask, error]) ([]Enqueued, error) {
-	b := &taskBatcher{client: c, stored: []Enqueued{}}
-	err := b.storeAll(ctx, tasks)
-	if err != nil {
+	b := &taskBatcher{client: c, uploader: c.newUploader(0), stored: []Enqueued{}}
+	if err := b.storeAll(ctx, tasks); err != nil {
+		if b.unknown == 0 {
+			b.uploader.Abort(ctx)
+		}
 		return b.stored, &EnqueueAllError{Stored: b.stored, Unknown: b.unknown, Err: err}
 	}
 	return b.stored, nil
@@ -74,16 +81,14 @@ func IDs(enqueued []Enqueued) []string {
 // A preparedTask is what enqueue middleware has made of one task.
 type preparedTask struct {
 	specs  []*pb.TaskSpec // the first stands for the task
-	result Enqueued       // of middleware that has passed on nothing
+	files  []startedFile
+	result Enqueued // of middleware that has passed on nothing
 }
 
-// prepare passes a task through middleware, encodes it and uploads its files. The caller may then reuse its buffers.
+// prepare passes a task through middleware, encodes it and starts its uploads. The caller may then reuse its buffers.
 func (c *Client) prepare(ctx context.Context, uploader *files.Uploader, task NewTask) (prepared preparedTask, _ error) {
-	results, err := c.throughMiddleware(ctx, []NewTask{task}, func(ctx context.Context, tasks []NewTask) ([]Enqueued, error) {
+	results, err := c.throughMiddleware(ctx, []NewTask{task}, func(inner context.Context, tasks []NewTask) ([]Enqueued, error) {
 		specs, err := specsOf(tasks)
-		if err == nil {
-			err = uploadFiles(ctx, uploader, tasks, specs)
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -92,11 +97,15 @@ func (c *Client) prepare(ctx context.Context, uploader *files.Uploader, task New
 			if spec.Signal != nil {
 				spec.Signal.Data = slices.Clone(spec.Signal.Data)
 			}
-			if err := addBaggage(ctx, spec); err != nil {
+			if err := addBaggage(inner, spec); err != nil {
 				return nil, err
 			}
 		}
-		prepared.specs = append(prepared.specs, specs...)
+		started, err := startUploads(ctx, uploader, tasks, specs) // they outlast the middleware's context
+		if err != nil {
+			return nil, err
+		}
+		prepared.specs, prepared.files = append(prepared.specs, specs...), append(prepared.files, started...)
 		return make([]Enqueued, len(tasks)), nil
 	})
 	if err != nil {
@@ -119,10 +128,12 @@ func addBaggage(ctx context.Context, spec *pb.TaskSpec) error {
 // A taskBatcher is the state of one call of EnqueueAll.
 type taskBatcher struct {
 	client       *Client
+	uploader     *files.Uploader
 	stored       []Enqueued
 	unknown      int
 	pending      []preparedTask
-	specs, bytes int // in pending
+	specs, bytes int       // in pending, including its files
+	firstUpload  time.Time // in pending
 }
 
 func (b *taskBatcher) storeAll(ctx context.Context, tasks iter.Seq2[NewTask, error]) error {
@@ -137,17 +148,11 @@ func (b *taskBatcher) storeAll(ctx context.Context, tasks iter.Seq2[NewTask, err
 	return b.flush(ctx)
 }
 
-func (b *taskBatcher) add(ctx context.Context, task NewTask) (err error) {
+func (b *taskBatcher) add(ctx context.Context, task NewTask) error {
 	if err := ctx.Err(); err != nil {
 		return b.client.errorOf(status.FromContextError(err).Err())
 	}
-	uploader := b.client.newUploader(0)
-	defer func() {
-		if err != nil && b.unknown == 0 && uploader.HasStarted() {
-			uploader.Abort(ctx)
-		}
-	}()
-	prepared, err := b.client.prepare(ctx, uploader, task)
+	prepared, err := b.client.prepare(ctx, b.uploader, task)
 	if err != nil {
 		return b.failAfterPending(ctx, err)
 	}
@@ -155,13 +160,19 @@ func (b *taskBatcher) add(ctx context.Context, task NewTask) (err error) {
 	for _, spec := range prepared.specs {
 		size += proto.Size(spec)
 	}
+	for _, file := range prepared.files {
+		size += file.Bytes
+	}
 	if b.specs+len(prepared.specs) > batchTasksMax || b.bytes+size > batchBytesMax {
 		if err := b.flush(ctx); err != nil {
 			return err
 		}
 	}
 	b.pending, b.specs, b.bytes = append(b.pending, prepared), b.specs+len(prepared.specs), b.bytes+size
-	if b.specs >= batchTasksMax || uploader.HasStarted() { // an upload could expire while later tasks are read
+	if len(prepared.files) > 0 && b.firstUpload.IsZero() {
+		b.firstUpload = time.Now()
+	}
+	if b.specs >= batchTasksMax || b.bytes >= batchBytesMax || b.uploader.HasFailed() || !b.firstUpload.IsZero() && time.Since(b.firstUpload) > uploadHoldMax {
 		return b.flush(ctx)
 	}
 	return nil
@@ -177,7 +188,12 @@ func (b *taskBatcher) failAfterPending(ctx context.Context, failure error) error
 
 func (b *taskBatcher) flush(ctx context.Context) error {
 	tasks := b.pending
-	b.pending, b.specs, b.bytes = nil, 0, 0
+	b.pending, b.specs, b.bytes, b.firstUpload = nil, 0, 0, time.Time{}
+	for i, task := range tasks {
+		if err := finishUploads(ctx, task.files); err != nil {
+			return cmp.Or(b.store(ctx, tasks[:i]), withoutTaskIndex(err))
+		}
+	}
 	return b.store(ctx, tasks)
 }
 
@@ -206,6 +222,9 @@ func (b *taskBatcher) store(ctx context.Context, tasks []preparedTask) error {
 		for _, task := range tasks {
 			if len(task.specs) > 0 {
 				task.result, results = results[0], results[len(task.specs):]
+			}
+			for _, file := range task.files {
+				file.Keep()
 			}
 			b.stored = append(b.stored, task.result)
 		}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"penstock.internal/penstock"
@@ -111,6 +112,48 @@ func TestEnqueueAllStoresExactlyTheTasksBeforeAFailure(t *testing.T) {
 			t.Errorf("%s: %d tasks were read, %d wrapped, %d stored and %d returned", name, read, wrapped, len(payloads), len(stored))
 		}
 	}
+}
+
+func TestEnqueueAllBatchesTasksWithSmallFilesUntilAnUploadFails(t *testing.T) {
+	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, _ func(func(*penstock.Worker))) {
+		ctx, read, buffer := t.Context(), 0, []byte{}
+		client.Use(func(next penstock.EnqueueFunc) penstock.EnqueueFunc {
+			return func(ctx context.Context, tasks []penstock.NewTask) ([]penstock.Enqueued, error) {
+				ctx, cancel := context.WithCancel(ctx)
+				defer cancel()
+				return next(ctx, tasks)
+			}
+		})
+		tasks := func(yield func(penstock.NewTask) bool) {
+			for read = 0; ; read++ { // endless
+				buffer = strconv.AppendInt(buffer[:0], int64(read), 10)
+				source := penstock.FromBytes(buffer)
+				if read == 40 {
+					source = penstock.FromReader(iotest.ErrReader(io.ErrUnexpectedEOF))
+				}
+				if !yield(SendDigest.With("", penstock.Delay(time.Hour), penstock.WithFile("a", source))) {
+					return
+				}
+				if page := must(client.TaskPage(ctx, penstock.TaskFilter{}, 1, ""))(t); len(page.Tasks) > 0 {
+					t.Errorf("a request has ended after task %d", read)
+				}
+			}
+		}
+		_, err := client.EnqueueAllIn(ctx, penstock.SQLTx(&recordingTx{}, penstock.SQLite), tasks)
+		if !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "tasks[40].files") {
+			t.Errorf("in a transaction: got %v", err)
+		}
+		stored, err := client.EnqueueAll(ctx, tasks)
+		if !errors.Is(err, io.ErrUnexpectedEOF) || len(stored) != 40 || read != 40 {
+			t.Fatalf("got %v after %d tasks", err, read)
+		}
+		for i, task := range stored {
+			var got strings.Builder
+			if err := client.Download(ctx, task.ID, "a", &got, penstock.FileOptions{Input: true}); got.String() != strconv.Itoa(i) {
+				t.Errorf("task %d: got %q, %v", i, got.String(), err)
+			}
+		}
+	})
 }
 
 func TestEnqueueAllCountsTheTasksWithAnUnknownOutcome(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 // FileOptions select a file of a task.
 type FileOptions struct {
-	// Input selects the input even if an output has the same name. Default: the output, or else the input.
+	// Input selects an input. Default: an output.
 	Input bool
 }
 
@@ -57,8 +57,8 @@ func (r *FileReader) saveAndClose(path string) error {
 	return files.Save(path, r)
 }
 
-// OpenFile opens a file of a task. It does not wait: the outputs of an unfinished task cause ErrState. The client's timeout
-// applies to each part of 1 MiB.
+// OpenFile opens an output of a task, or an input with FileOptions. It does not wait: the outputs of an unfinished task
+// cause ErrState. The client's timeout applies to each part of 1 MiB.
 func (c *Client) OpenFile(ctx context.Context, id, name string, options ...FileOptions) (*FileReader, error) {
 	if err := files.CheckName(name); err != nil {
 		return nil, invalid("name", "%v", err)

@@ -26,44 +26,68 @@ func (c *Client) newUploader(keepFor time.Duration) *files.Uploader {
 	return &files.Uploader{Call: c.fileCall, KeepFor: keepFor}
 }
 
-// uploadFiles completes the files of specs, which were made of tasks. It checks all tasks and sources before it sends anything.
-func uploadFiles(ctx context.Context, uploader *files.Uploader, tasks []NewTask, specs []*pb.TaskSpec) error {
-	type place struct{ task, file int }
-	var jobs []files.Job
-	var places []place
+// A startedFile is an upload, and the place of its file.
+type startedFile struct {
+	*files.Upload
+	task int // for errors
+	slot **pb.TaskFile
+}
+
+// startUploads reads the sources of tasks, whose specs then need finishUploads. It checks all tasks and sources before it
+// sends anything.
+func startUploads(ctx context.Context, uploader *files.Uploader, tasks []NewTask, specs []*pb.TaskSpec) ([]startedFile, error) {
+	var started []startedFile
+	var sources []files.Source
 	for i, task := range tasks {
 		for _, option := range task.Options {
 			if option.upload == nil {
 				continue
 			}
 			if err := option.upload.content.Check(); err != nil {
-				return ofTask(fileError(&files.SourceError{Name: option.upload.file.Name, Err: err}), i)
+				return nil, ofTask(fileError(&files.SourceError{Name: option.upload.file.Name, Err: err}), i)
 			}
-			jobs = append(jobs, files.Job{Queue: specs[i].Queue, File: option.upload.file, Source: option.upload.content})
-			places = append(places, place{i, slices.Index(specs[i].Files, option.upload.file)})
+			started = append(started, startedFile{task: i, slot: &specs[i].Files[slices.Index(specs[i].Files, option.upload.file)]})
+			sources = append(sources, option.upload.content)
 		}
 	}
-	if len(jobs) == 0 {
-		return nil
+	if len(started) == 0 {
+		return nil, nil
 	}
 	for i, spec := range specs {
 		if err := checkSpec(spec); err != nil {
-			return ofTask(err, i)
+			return nil, ofTask(err, i)
 		}
 	}
-	failed, err := uploader.UploadAll(ctx, jobs)
-	switch _, ofSource := err.(*files.SourceError); {
-	case ofSource && ctx.Err() != nil:
-		return fromStatus(status.Error(status.FromContextError(ctx.Err()).Code(), err.Error()))
-	case ofSource:
-		return ofTask(fileError(err), places[failed].task)
-	case err != nil:
-		return err
+	for i, file := range started {
+		started[i].Upload = uploader.Start(ctx, specs[file.task].Queue, *file.slot, sources[i])
 	}
-	for i, at := range places {
-		specs[at.task].Files[at.file] = jobs[i].File
+	return started, nil
+}
+
+// finishUploads waits for uploads, and puts their files into the specs.
+func finishUploads(ctx context.Context, started []startedFile) error {
+	for _, one := range started {
+		file, err := one.Wait()
+		switch _, ofSource := err.(*files.SourceError); {
+		case ofSource && ctx.Err() != nil:
+			return fromStatus(status.Error(status.FromContextError(ctx.Err()).Code(), err.Error()))
+		case ofSource:
+			return ofTask(fileError(err), one.task)
+		case err != nil:
+			return err
+		}
+		*one.slot = file
 	}
 	return nil
+}
+
+// uploadFiles completes the files of specs, which were made of tasks.
+func uploadFiles(ctx context.Context, uploader *files.Uploader, tasks []NewTask, specs []*pb.TaskSpec) error {
+	started, err := startUploads(ctx, uploader, tasks, specs)
+	if err != nil {
+		return err
+	}
+	return finishUploads(ctx, started)
 }
 
 // enqueueWithFiles uploads the files of tasks and enqueues them.

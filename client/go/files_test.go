@@ -68,11 +68,7 @@ func exportAndRender(ctx context.Context, task *penstock.Task, path string) (pen
 	if err != nil {
 		return penstock.File{}, err
 	}
-	report, err := penstock.Call(ctx, "render", RenderReport, "March", penstock.WithFile("rows.csv", rows))
-	if err != nil {
-		return penstock.File{}, err
-	}
-	return task.Attach(ctx, report.Name, report) // publishes the child's output without a copy
+	return penstock.Call(ctx, "render", RenderReport, "March", penstock.WithFile("rows.csv", rows))
 }
 
 // onQueueAndBroker runs a test with an inline test queue, and with a real broker. work starts a worker with these handlers.
@@ -135,7 +131,7 @@ func TestFilesCarryALargeReport(t *testing.T) {
 		if _, err := client.OpenFile(ctx, id, "report.html", penstock.FileOptions{Input: true}); !errors.Is(err, penstock.ErrNotFound) {
 			t.Errorf("an output as an input: got %v", err)
 		}
-		if _, err := client.OpenFile(ctx, id, "rows.csv"); !errors.Is(err, penstock.ErrNotFound) {
+		if _, err := client.OpenFile(ctx, id, "rows.csv", penstock.FileOptions{Input: true}); !errors.Is(err, penstock.ErrNotFound) {
 			t.Errorf("the input of a completed task: got %v", err)
 		}
 	})
@@ -143,9 +139,13 @@ func TestFilesCarryALargeReport(t *testing.T) {
 
 func TestFilesPassThroughStepsAndChildren(t *testing.T) {
 	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, work func(func(*penstock.Worker))) {
+		read, copied := penstock.Define[penstock.File, none]("reports", "read"), filepath.Join(t.TempDir(), "copy")
 		work(func(worker *penstock.Worker) {
 			RenderReport.Handle(worker, renderReport)
-			penstock.Handle(worker, "export", func(ctx context.Context, task *penstock.Task, path string) ([]byte, error) {
+			read.Handle(worker, func(ctx context.Context, task *penstock.Task, file penstock.File) (none, error) {
+				return none{}, task.DownloadFileTo(ctx, file, copied)
+			})
+			penstock.Handle(worker, "export", func(ctx context.Context, task *penstock.Task, path string) (any, error) {
 				if _, err := penstock.Step(ctx, "fails", func(ctx context.Context) (none, error) {
 					_, err := task.Attach(ctx, "of-a-failed-step", someBytes)
 					return none{}, errors.Join(err, io.EOF)
@@ -154,16 +154,14 @@ func TestFilesPassThroughStepsAndChildren(t *testing.T) {
 				}
 				report, err := exportAndRender(ctx, task, path)
 				if err == nil {
-					err = task.DownloadFileTo(ctx, report, path)
+					_, err = penstock.Call(ctx, "read", read, report)
 				}
-				if err != nil {
-					return nil, err
-				}
-				return os.ReadFile(path)
+				return report, err
 			})
 		})
 		task := must(client.Wait(t.Context(), must(client.Enqueue(t.Context(), "reports", "export", writeRows(t, ",rows"), penstock.MaxAttempts(1)))(t)))(t)
-		if got := fmt.Sprintln(string(task.Result), fileNames(task)); got != "March,rows [export.csv report.html]\n" {
+		content, err := os.ReadFile(copied)
+		if got := fmt.Sprintln(string(content), err, fileNames(task)); got != "March,rows <nil> [export.csv report.html]\n" {
 			t.Errorf("got %s, %v", got, task.LastError())
 		}
 	})
@@ -232,8 +230,8 @@ func TestFilesErrorsThatARetryCannotFixRejectTheTask(t *testing.T) {
 			body := func(ctx context.Context) (any, error) { return unawaited(ctx, task, "step") }
 			return penstock.Step(ctx, "step", body, penstock.RunOptions{Timeout: time.Hour})
 		},
-		"also pass it with penstock.WithFile": func(ctx context.Context, task *penstock.Task) (any, error) {
-			return task.OpenFile(ctx, penstock.File{FileID: strings.Repeat("0", 32)})
+		"gone.txt": func(ctx context.Context, task *penstock.Task) (any, error) {
+			return task.OpenFile(ctx, penstock.File{Name: "gone.txt", FileID: strings.Repeat("0", 32)})
 		},
 		"as a file with Task.Attach": func(context.Context, *penstock.Task) (any, error) { return make([]byte, 2<<20), nil },
 	}
@@ -386,6 +384,21 @@ func TestFilesHaveLinksBeforeTheirTaskHasRun(t *testing.T) {
 	}
 }
 
+func TestFilesNeverServeAnInputInPlaceOfAnOutput(t *testing.T) {
+	onQueueAndBroker(t, func(t *testing.T, client *penstock.Client, work func(func(*penstock.Worker))) {
+		work(func(worker *penstock.Worker) { RenderReport.Handle(worker, renderReport) })
+		ctx, input := t.Context(), penstock.WithFile("report.html", someBytes)
+		waiting, dead := must(RenderReport.Enqueue(ctx, client, "", input, penstock.Delay(time.Hour)))(t), must(RenderReport.Enqueue(ctx, client, "", input))(t)
+		must(client.Wait(ctx, dead))(t)
+		for id, want := range map[string]error{waiting: penstock.ErrState, dead: penstock.ErrNotFound} {
+			if err := client.Download(ctx, id, "report.html", io.Discard); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+			must(0, client.Download(ctx, id, "report.html", io.Discard, penstock.FileOptions{Input: true}))(t)
+		}
+	})
+}
+
 func TestFilesCannotBeUsedInAHook(t *testing.T) {
 	broker, failures := penstocktest.Start(t), make(chan error, 1)
 	must(RenderReport.Enqueue(t.Context(), broker.Client(), "", penstock.WithFile("a", someBytes), penstock.StartWithin(time.Minute)))(t)
@@ -420,7 +433,7 @@ func TestFilesOfAnOutboxRowAreUploadedFirst(t *testing.T) {
 	must(client.Call(t.Context(), "TaskService.Enqueue", map[string]any{"task": spec}))(t)
 	var got strings.Builder
 	id := must(client.TaskPage(t.Context(), penstock.TaskFilter{Queue: "reports"}, 1, ""))(t).Tasks[0].ID
-	if err := client.Download(t.Context(), id, "a", &got); got.String() != "x" {
+	if err := client.Download(t.Context(), id, "a", &got, penstock.FileOptions{Input: true}); got.String() != "x" {
 		t.Errorf("got %q, %v", got.String(), err)
 	}
 }

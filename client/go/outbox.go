@@ -69,6 +69,7 @@ func (c *Client) EnqueueAllIn(ctx context.Context, tx Tx, tasks iter.Seq[NewTask
 		}
 	}()
 	var specs []*pb.TaskSpec
+	var started []startedFile
 	var counts []int // of the specs that middleware has made of each task
 	for task := range tasks {
 		prepared, err := c.prepare(ctx, uploader, task)
@@ -77,7 +78,17 @@ func (c *Client) EnqueueAllIn(ctx context.Context, tx Tx, tasks iter.Seq[NewTask
 		} else if err != nil {
 			return nil, err
 		}
+		for _, file := range prepared.files {
+			file.task = len(counts)
+			started = append(started, file)
+		}
 		specs, counts = append(specs, prepared.specs...), append(counts, len(prepared.specs))
+		if uploader.HasFailed() {
+			break
+		}
+	}
+	if err := finishUploads(ctx, started); err != nil {
+		return nil, err
 	}
 	all, err := c.insertRows(ctx, insert, specs)
 	if err != nil {

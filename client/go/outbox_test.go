@@ -176,7 +176,7 @@ func TestOutboxUIDCanBeAwaitedBeforeTheRelayRuns(t *testing.T) {
 	uid := must(SendWelcome.EnqueueIn(ctx, client, penstock.SQLTx(recorded, penstock.SQLite), Welcome{To: "ada"}))(t)
 	early, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
-	if _, err := SendWelcome.Result(early, client, uid); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := SendWelcome.Result(early, client, uid); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "penstock-relay") {
 		t.Errorf("before the relay: got %v", err)
 	}
 	row := map[string]any{"queue": recorded.args[1], "type": recorded.args[2], "payload": recorded.args[3]}

@@ -35,16 +35,18 @@ func (t *Task) Open(ctx context.Context, name string) (*FileReader, error) {
 	return t.OpenFile(ctx, t.Files[name])
 }
 
-// OpenFile opens an input, a file that the task has attached, or an output of one of its children.
+// OpenFile opens any file that some task still has, such as one in the payload or in the result of a child.
 func (t *Task) OpenFile(ctx context.Context, file File) (*FileReader, error) {
 	if file.FileID == "" {
 		return nil, rejecting(invalid("file", "has no FileID; pass a File from Task.Files, Task.Attach or the result of a child"))
 	}
-	reader, err := openFile(ctx, t.fileCall, &pb.ReadFileRequest{TaskId: t.ID, FencingToken: t.FencingToken, FileId: file.FileID})
-	if err == nil { // the task may have the same content under several names
+	selector := &pb.ReadFileRequest{TaskId: t.ID, FencingToken: t.FencingToken, FileId: file.FileID}
+	if files.CheckName(file.Name) == nil { // for error messages
+		selector.Name = file.Name
+	}
+	reader, err := openFile(ctx, t.fileCall, selector)
+	if err == nil { // the same content may have several names
 		reader.Name, reader.ContentType = file.Name, file.ContentType
-	} else if e, ok := err.(*Error); ok && e.kind == ErrNotFound {
-		e.Message += "; a File in a payload is not enough, so also pass it with penstock.WithFile"
 	}
 	return reader, err
 }
@@ -85,7 +87,7 @@ func (t *Task) Attach(ctx context.Context, name string, source FileSource) (File
 		if err := content.Check(); err != nil {
 			return File{}, fileError(&files.SourceError{Name: name, Err: err})
 		}
-		file, err = uploader.Upload(ctx, t.run.Delivery.Spec.Queue, file, content)
+		file, err = uploader.Start(ctx, t.run.Delivery.Spec.Queue, file, content).Wait()
 	}
 	if err == nil {
 		err = t.attach(ctx, file)

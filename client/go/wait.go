@@ -28,6 +28,8 @@ const (
 	waitPiece = 10 * time.Minute
 	// Half of what a broker takes on a connection, so that there is room for all other calls.
 	waitsPerConnection = 500
+	// Of a UUID without hyphens. A task ID is shorter.
+	uidLengthMin = 32
 )
 
 // waits spreads long calls over connections: waits, watches, subscriptions and output streams.
@@ -103,7 +105,12 @@ func (c *Client) waitFor(ctx context.Context, request *pb.WaitTaskRequest) (*Tas
 	}
 	for {
 		response := &pb.WaitTaskResponse{}
-		subject := func() string { return "task " + orDefault(request.TaskId, "by unique key") }
+		subject := func() string {
+			if len(request.TaskId) >= uidLengthMin {
+				return "task " + request.TaskId + " (if Get does not find it, the relay has not enqueued its outbox row; check that its transaction has committed and that penstock-relay is running)"
+			}
+			return "task " + orDefault(request.TaskId, "by unique key")
+		}
 		if err := c.longCall(ctx, "TaskService/WaitTask", request, response, subject); err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package penstocktest
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"net/url"
@@ -29,10 +30,11 @@ const (
 
 // A content is an upload, or the data of a file. Like finished tasks, it is kept once a task has had it.
 type content struct {
-	parts map[uint64][]byte // by offset, until it is complete
-	data  []byte
-	used  bool
-	ended error // why the upload has failed
+	parts  map[uint64][]byte // by offset, until it is complete
+	data   []byte
+	sha256 string
+	used   bool
+	ended  error // why the upload has failed
 }
 
 // An attachment is a file that becomes an output when its task completes.
@@ -62,7 +64,7 @@ func (s *store) callFiles(method string, request, response proto.Message) error 
 		if err != nil {
 			return err
 		}
-		file, err := t.selectFile(request)
+		file, err := s.selectFile(t, request)
 		if err != nil {
 			return err
 		}
@@ -101,6 +103,7 @@ func (s *store) upload(request *pb.UploadFileRequest, response *pb.UploadFileRes
 		for offset, part := range upload.parts {
 			copy(upload.data[offset:], part)
 		}
+		upload.sha256 = request.Sha256
 		upload.parts, response.File.Size, response.File.Sha256 = nil, end, request.Sha256
 	}
 	return nil
@@ -114,7 +117,7 @@ func (s *store) link(method string, request *pb.CreateFileLinkRequest, response 
 	}
 	t, err := s.target(method, request)
 	if err == nil && t.finished() {
-		_, err = t.selectFile(&pb.ReadFileRequest{Name: request.Name, Input: request.Input})
+		_, err = s.selectFile(t, &pb.ReadFileRequest{Name: request.Name, Input: request.Input})
 	}
 	if err != nil {
 		return err
@@ -214,27 +217,52 @@ func (t *task) settleStepFiles(step string, failed bool) {
 }
 
 // settleFiles publishes or drops the files of a run that has ended.
-func (t *task) settleFiles(completed bool) {
-	if completed {
+func (t *task) settleFiles(completed *pb.TaskOutcome_Completed) {
+	if completed != nil {
+		t.attachReturned(completed.Result)
 		t.Files = t.outputs()
 	} else {
 		t.attached = slices.DeleteFunc(t.attached, func(one *attachment) bool { return !one.kept })
 	}
 }
 
-func (t *task) selectFile(request *pb.ReadFileRequest) (*pb.TaskFile, error) {
-	readable := t.Spec.Files
-	if t.finished() && t.State != pb.TaskState_TASK_STATE_DEAD && !t.Spec.GetKeepInput() {
-		readable = nil
+// attachReturned publishes the inputs and the children's outputs whose handles a result has, unless their names are ambiguous.
+func (t *task) attachReturned(result []byte) {
+	outputs, seen, byName := t.outputs(), map[string]bool{}, map[string][]*pb.TaskFile{}
+	for _, output := range outputs {
+		seen[output.FileId] = true
 	}
-	if !request.Input {
-		readable = slices.Concat(t.Files, readable)
-	}
-	if request.FencingToken != 0 {
-		readable = slices.Concat(readable, t.filesOfChildren())
-		for _, one := range t.attached {
-			readable = append(readable, one.TaskFile)
+	for _, file := range slices.Concat(t.Spec.Files, t.filesOfChildren()) {
+		if !seen[file.FileId] && bytes.Contains(result, []byte(file.FileId)) {
+			seen[file.FileId], byName[file.Name] = true, append(byName[file.Name], file)
 		}
+	}
+	for _, output := range outputs {
+		delete(byName, output.Name)
+	}
+	for _, returned := range byName {
+		if len(returned) == 1 && len(outputs)+len(byName) <= files.PerTaskMax {
+			t.attached = append(t.attached, &attachment{TaskFile: returned[0]})
+		}
+	}
+}
+
+func (s *store) selectFile(t *task, request *pb.ReadFileRequest) (*pb.TaskFile, error) {
+	if request.FencingToken != 0 {
+		found := s.contents[request.FileId]
+		if found == nil || found.parts != nil {
+			return nil, status.Errorf(codes.NotFound, "the file %q does not exist", request.Name)
+		}
+		return &pb.TaskFile{Name: request.Name, Size: uint64(len(found.data)), Sha256: found.sha256, FileId: request.FileId}, nil
+	}
+	readable, kind, advice := t.Files, "output", "; to read an input, set FileOptions.Input"
+	if request.Input {
+		readable, kind, advice = t.Spec.Files, "input", ""
+		if t.finished() && t.State != pb.TaskState_TASK_STATE_DEAD && !t.Spec.GetKeepInput() {
+			readable, advice = nil, "; a finished task keeps them only with KeepInput"
+		}
+	} else if !t.finished() {
+		return nil, status.Errorf(codes.FailedPrecondition, "task %s has no outputs until it has finished; call Queue.RunUntilIdle%s", t.TaskId, advice)
 	}
 	var names []string
 	for _, file := range readable {
@@ -243,10 +271,7 @@ func (t *task) selectFile(request *pb.ReadFileRequest) (*pb.TaskFile, error) {
 		}
 		names = append(names, file.Name)
 	}
-	if !t.finished() && request.FileId == "" && !request.Input {
-		return nil, status.Errorf(codes.FailedPrecondition, "task %s has not finished, and has no input %q; call Queue.RunUntilIdle", t.TaskId, request.Name)
-	}
-	return nil, status.Errorf(codes.NotFound, "task %s has no file %q; its files are %q", t.TaskId, cmp.Or(request.Name, request.FileId), names)
+	return nil, status.Errorf(codes.NotFound, "task %s has no %s %q; its %ss are %q%s", t.TaskId, kind, cmp.Or(request.Name, request.FileId), kind, names, advice)
 }
 
 func (t *task) filesOfChildren() (all []*pb.TaskFile) {

@@ -19,8 +19,6 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/pb"
@@ -74,7 +72,7 @@ func (b *fakeBroker) call(_ context.Context, _ string, request, response proto.M
 
 func (b *fakeBroker) upload(ctx context.Context, from io.Reader) error {
 	uploader := Uploader{Call: b.call}
-	_, err := uploader.Upload(ctx, "q", &pb.TaskFile{Name: "a"}, &Stream{Reader: from})
+	_, err := uploader.Start(ctx, "q", &pb.TaskFile{Name: "a"}, &Stream{Reader: from}).Wait()
 	if err != nil {
 		uploader.Abort(ctx)
 	}
@@ -139,7 +137,7 @@ func TestAStandardReaderHasASizeHintAndIsRewoundAfterAFailure(t *testing.T) {
 		return tooLarge
 	}}
 	_, readErr := reader.ReadByte()
-	_, err := uploader.Upload(t.Context(), "q", &pb.TaskFile{Name: "a"}, &Stream{Reader: reader})
+	_, err := uploader.Start(t.Context(), "q", &pb.TaskFile{Name: "a"}, &Stream{Reader: reader}).Wait()
 	if readErr != nil || err != tooLarge || hint != 3*ChunkBytes-1 || reader.Len() != 3*ChunkBytes-1 {
 		t.Errorf("got %v, %v, a hint of %d and %d unread bytes", readErr, err, hint, reader.Len())
 	}
@@ -148,11 +146,8 @@ func TestAStandardReaderHasASizeHintAndIsRewoundAfterAFailure(t *testing.T) {
 func TestSmallFilesAreSentConcurrentlyAndAllAreAborted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent, aborted atomic.Int32
-		release, full, jobs := make(chan struct{}), errors.New("full"), make([]Job, 3*partsInFlight)
-		for i := range jobs {
-			jobs[i] = Job{"q", &pb.TaskFile{Name: fmt.Sprint(i)}, Bytes("x")}
-		}
-		uploader := Uploader{Call: func(_ context.Context, _ string, request, _ proto.Message) error {
+		release, full := make(chan struct{}), errors.New("full")
+		uploader := Uploader{Call: func(_ context.Context, _ string, request, response proto.Message) error {
 			part, ok := request.(*pb.UploadFileRequest)
 			if !ok {
 				aborted.Add(1)
@@ -162,17 +157,20 @@ func TestSmallFilesAreSentConcurrentlyAndAllAreAborted(t *testing.T) {
 			if <-release; part.Name == "3" {
 				return full
 			}
+			proto.Merge(response, &pb.UploadFileResponse{File: &pb.TaskFile{FileId: part.Name}})
 			return nil
 		}}
 		go func() {
 			defer close(release)
-			if synctest.Wait(); sent.Load() != partsInFlight {
+			if synctest.Wait(); sent.Load() != filesInFlight {
 				t.Errorf("%d files are in flight", sent.Load())
 			}
 		}()
-		failed, err := uploader.UploadAll(t.Context(), jobs)
-		if uploader.Abort(t.Context()); failed != 3 || err != full || aborted.Load() != sent.Load()-1 {
-			t.Errorf("job %d failed with %v; %d were sent and %d aborted", failed, err, sent.Load(), aborted.Load())
+		for i := 0; !uploader.HasFailed(); i++ {
+			uploader.Start(t.Context(), "q", &pb.TaskFile{Name: fmt.Sprint(i)}, Bytes("x"))
+		}
+		if uploader.Abort(t.Context()); aborted.Load() != sent.Load()-1 {
+			t.Errorf("%d files were sent, and %d aborted", sent.Load(), aborted.Load())
 		}
 	})
 }
@@ -185,7 +183,7 @@ func TestAPathMayBeAPipe(t *testing.T) {
 	broker, data, uploaded := &fakeBroker{}, randomBytes(3*ChunkBytes+1), make(chan error)
 	go func() {
 		uploader := Uploader{Call: broker.call}
-		_, err := uploader.Upload(t.Context(), "q", &pb.TaskFile{Name: "a"}, Path(fmt.Sprint("/dev/fd/", reader.Fd())))
+		_, err := uploader.Start(t.Context(), "q", &pb.TaskFile{Name: "a"}, Path(fmt.Sprint("/dev/fd/", reader.Fd()))).Wait()
 		uploaded <- err
 	}()
 	_, err = writer.Write(data) // more than the pipe holds, so the path is open when it returns
@@ -201,29 +199,19 @@ func TestAPathThatChangesIsNotStored(t *testing.T) {
 	}
 	broker := &fakeBroker{onPart: func(*pb.UploadFileRequest) error { return os.Truncate(path, 0) }}
 	uploader := Uploader{Call: broker.call}
-	if _, err := uploader.Upload(t.Context(), "q", &pb.TaskFile{Name: "a"}, Path(path)); err == nil || !strings.Contains(err.Error(), "changed while") || broker.file.Sha256 != "" {
+	if _, err := uploader.Start(t.Context(), "q", &pb.TaskFile{Name: "a"}, Path(path)).Wait(); err == nil || !strings.Contains(err.Error(), "changed while") || broker.file.Sha256 != "" {
 		t.Errorf("got %v for %v", err, broker.file)
 	}
 }
 
-func TestAnUploadReturnsTheReasonForItsDeletion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		release, tooLarge := make(chan struct{}), status.Error(codes.InvalidArgument, "too large")
-		broker := &fakeBroker{onPart: func(part *pb.UploadFileRequest) error {
-			if part.Offset > ChunkBytes {
-				return status.Error(codes.NotFound, "deleted")
-			}
-			<-release
-			return tooLarge
-		}}
-		result := make(chan error)
-		go func() { result <- broker.upload(t.Context(), bytes.NewReader(randomBytes(20*ChunkBytes))) }()
-		synctest.Wait()
-		close(release)
-		if err := <-result; err != tooLarge {
-			t.Errorf("got %v", err)
-		}
-	})
+func TestAFailedPartEndsAnUploadWhoseReaderIsBlocked(t *testing.T) {
+	blocked, writer := io.Pipe()
+	defer writer.Close()
+	full := errors.New("full")
+	broker := &fakeBroker{onPart: func(*pb.UploadFileRequest) error { return full }}
+	if err := broker.upload(t.Context(), io.MultiReader(bytes.NewReader(randomBytes(2*ChunkBytes)), blocked)); err != full || !broker.aborted {
+		t.Errorf("got %v; aborted: %v", err, broker.aborted)
+	}
 }
 
 func storedFile(data []byte) *fakeBroker {

@@ -18,10 +18,31 @@ const (
 	ChunkBytes = 64 << 10
 
 	partsInFlight = 8
+	filesInFlight = 16 // that fit into one request
 	abortTimeout  = 2 * time.Second
 )
 
-// An Uploader makes the uploads of one library call. It must not be copied, and is not safe for concurrent use.
+// An Upload is the transfer of one file.
+type Upload struct {
+	Bytes int // that have been read
+
+	queue string
+	id    string // empty unless Abort has to delete it
+	done  chan struct{}
+	file  *pb.TaskFile
+	err   error
+}
+
+// Wait returns the complete file.
+func (u *Upload) Wait() (*pb.TaskFile, error) {
+	<-u.done
+	return u.file, u.err
+}
+
+// Keep follows Wait, once a task has the file. Abort then skips it.
+func (u *Upload) Keep() { u.id = "" }
+
+// An Uploader makes the uploads of one library call. It is not safe for concurrent use.
 type Uploader struct {
 	Call    Call
 	KeepFor time.Duration // 0 for the broker's default
@@ -29,83 +50,74 @@ type Uploader struct {
 	TaskID       string
 	FencingToken uint64
 
-	mu      sync.Mutex // for the goroutines of UploadAll
-	started []*pb.AbortUploadRequest
+	started []*Upload
+	slots   chan struct{}
+	failure atomic.Pointer[error] // the first one
 }
 
-// HasStarted reports whether the broker holds any upload of this Uploader.
-func (u *Uploader) HasStarted() bool { return len(u.started) > 0 }
+// HasFailed reports whether any upload has failed so far.
+func (u *Uploader) HasFailed() bool { return u.failure.Load() != nil }
 
 // Abort deletes the uploads that no task has. It is best effort, because the broker also deletes them when they expire.
 func (u *Uploader) Abort(ctx context.Context) {
+	for _, upload := range u.started {
+		<-upload.done
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 	defer cancel()
-	for _, request := range u.started {
-		if u.Call(ctx, "FileService/AbortUpload", request, &pb.AbortUploadResponse{}) != nil && ctx.Err() != nil {
-			break
+	var aborting sync.WaitGroup
+	for _, upload := range u.started {
+		if upload.id == "" || ctx.Err() != nil {
+			continue
 		}
+		u.slots <- struct{}{}
+		aborting.Go(func() {
+			_ = u.Call(ctx, "FileService/AbortUpload", &pb.AbortUploadRequest{Queue: upload.queue, FileId: upload.id}, &pb.AbortUploadResponse{})
+			<-u.slots
+		})
 	}
+	aborting.Wait()
 	u.started = nil
 }
 
-// A Job is one file of UploadAll.
-type Job struct {
-	Queue  string
-	File   *pb.TaskFile // its name and content type, and the complete file after the upload
-	Source Source
+// Start reads a source once, and returns when it no longer needs it. It does not wait for the response if the file fits into
+// one request. `file` has the name and the content type. After a failure, all later uploads fail with the same error.
+func (u *Uploader) Start(ctx context.Context, queue string, file *pb.TaskFile, source Source) *Upload {
+	if u.slots == nil {
+		u.slots = make(chan struct{}, filesInFlight)
+	}
+	u.slots <- struct{}{}
+	upload := &Upload{queue: queue, done: make(chan struct{})}
+	end := func(response *pb.UploadFileResponse, err error) {
+		if upload.file, upload.err = response.GetFile(), err; err != nil {
+			u.failure.CompareAndSwap(nil, &err)
+		} else {
+			upload.id = upload.file.GetFileId()
+		}
+		<-u.slots
+		close(upload.done)
+	}
+	if failure := u.failure.Load(); failure != nil {
+		end(nil, *failure)
+	} else if last, err := u.sendAllButLast(ctx, upload, file, source); err != nil {
+		end(nil, err)
+	} else if last.FileId != "" {
+		end(u.send(ctx, last))
+	} else {
+		go func() { end(u.send(ctx, last)) }()
+	}
+	u.started = append(u.started, upload) // not earlier, because Abort would wait forever after a reader's panic
+	return upload
 }
 
-// Upload returns the complete file. `file` has its name and content type.
-func (u *Uploader) Upload(ctx context.Context, queue string, file *pb.TaskFile, source Source) (*pb.TaskFile, error) {
-	last, err := u.sendAllButLast(ctx, Job{queue, file, source})
-	if err != nil {
-		return nil, err
-	}
-	response, err := u.send(ctx, last)
-	return response.File, err
-}
-
-// UploadAll reads the sources in order, but does not wait for the last response of a file before it reads the next one. It
-// returns the index of the first job that has failed.
-func (u *Uploader) UploadAll(ctx context.Context, jobs []Job) (int, error) {
-	var sending sync.WaitGroup
-	var failed atomic.Bool
-	failures, slots := make([]error, len(jobs)), make(chan struct{}, partsInFlight)
-	for i := range jobs {
-		if slots <- struct{}{}; failed.Load() {
-			break
-		}
-		last, err := u.sendAllButLast(ctx, jobs[i])
-		if err != nil {
-			failures[i] = err
-			break
-		}
-		sending.Go(func() {
-			response, err := u.send(ctx, last)
-			if jobs[i].File, failures[i] = response.File, err; err != nil {
-				failed.Store(true)
-			}
-			<-slots
-		})
-	}
-	sending.Wait()
-	for i, err := range failures {
-		if err != nil {
-			return i, err
-		}
-	}
-	return 0, nil
-}
-
-// sendAllButLast reads a source once, and returns the request that completes its file.
-func (u *Uploader) sendAllButLast(ctx context.Context, job Job) (*pb.UploadFileRequest, error) {
-	queue, file := job.Queue, job.File
-	content, sizeHint, err := job.Source.Open()
+// sendAllButLast returns the request that completes the file.
+func (u *Uploader) sendAllButLast(ctx context.Context, upload *Upload, file *pb.TaskFile, source Source) (*pb.UploadFileRequest, error) {
+	content, sizeHint, err := source.Open()
 	if err != nil {
 		return nil, &SourceError{file.Name, err}
 	}
 	defer func() { _ = content.Close() }() // it was only read
-	hash, fileID, offset := sha256.New(), "", uint64(0)
+	hash := sha256.New()
 	read := fill
 	if sizeHint == 0 {
 		read = fillOrAbandon
@@ -116,13 +128,13 @@ func (u *Uploader) sendAllButLast(ctx context.Context, job Job) (*pb.UploadFileR
 			return nil, &SourceError{file.Name, err}
 		}
 		request := &pb.UploadFileRequest{
-			Queue: queue, FileId: fileID, Offset: offset, Data: data, Name: file.Name, ContentType: file.ContentType,
+			Queue: upload.queue, FileId: upload.id, Offset: uint64(upload.Bytes), Data: data, Name: file.Name, ContentType: file.ContentType,
 			TaskId: u.TaskID, FencingToken: u.FencingToken,
 		}
 		if u.KeepFor > 0 {
 			request.KeepFor = durationpb.New(u.KeepFor)
 		}
-		offset += uint64(len(data))
+		upload.Bytes += len(data)
 		if hash.Write(data); ended {
 			request.Sha256 = hex.EncodeToString(hash.Sum(nil))
 		}
@@ -140,19 +152,13 @@ func (u *Uploader) sendAllButLast(ctx context.Context, job Job) (*pb.UploadFileR
 	if err != nil {
 		return nil, err
 	}
-	fileID = response.File.GetFileId()
+	upload.id = response.File.GetFileId()
 	return u.sendUntilLast(ctx, max(int(response.PartSize), ChunkBytes), next)
 }
 
 func (u *Uploader) send(ctx context.Context, request *pb.UploadFileRequest) (*pb.UploadFileResponse, error) {
 	response := &pb.UploadFileResponse{}
-	err := u.Call(ctx, "FileService/UploadFile", request, response)
-	if err == nil && request.FileId == "" {
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		u.started = append(u.started, &pb.AbortUploadRequest{Queue: request.Queue, FileId: response.File.GetFileId()})
-	}
-	return response, err
+	return response, u.Call(ctx, "FileService/UploadFile", request, response)
 }
 
 // sendUntilLast sends parts concurrently. It returns the last one unsent, once the broker has all others.
@@ -160,40 +166,31 @@ func (u *Uploader) sendUntilLast(ctx context.Context, partSize int, next func(co
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var sending sync.WaitGroup
-	var failure firstFailure
+	var first sync.Once
+	var failure error
+	fail := func(err error) { first.Do(func() { failure = err; cancel() }) }
 	buffers := make(chan []byte, partsInFlight)
 	for range partsInFlight {
 		buffers <- nil
 	}
 	for {
 		buffer := <-buffers
-		if failure.get() != nil {
-			break
-		}
 		if buffer == nil {
 			buffer = make([]byte, partSize)
 		}
 		request, err := next(ctx, buffer)
 		if err != nil {
-			failure.add(err)
-			break
+			fail(err)
 		}
-		if request.Sha256 != "" {
+		if err != nil || request.Sha256 != "" {
 			sending.Wait()
-			return request, failure.get()
+			return request, failure
 		}
 		sending.Go(func() {
 			if _, err := u.send(ctx, request); err != nil {
-				if failure.add(err); !isDeleted(err) {
-					cancel()
-				}
+				fail(err)
 			}
 			buffers <- buffer
 		})
 	}
-	if !isDeleted(failure.get()) {
-		cancel()
-	}
-	sending.Wait()
-	return nil, failure.get()
 }
