@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { Client, Workflow, type OutboxRow } from '../src/index';
+import { Client, Workflow, type OutboxRow, type TaskFile } from '../src/index';
 import { TestQueue } from '../src/testing';
 import { byExtension } from '../src/testing/content_types';
 import { Checkpoints } from '../src/worker/checkpoints';
@@ -96,6 +96,22 @@ test('a map gives its files to all children, and a child refuses other sources',
   worker.handle('invalid', (_, task) => task.step.call('one', 'child', 1, { files })).start();
   assert.deepEqual(await (await client.enqueue(queue, 'map', 1, { files })).result(), ['input', 'input']);
   assert.match((await client.wait(await client.enqueue(queue, 'invalid'))).error!.message, /task\.attach/);
+});
+
+test("a child reads a TaskFile in its payload, with that TaskFile's name and content type", async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.handle('child', async (file, task) => {
+    const content = await task.open(file as TaskFile);
+    return [content.file, String(await content.toArray())];
+  });
+  worker.handle('parent', (_, task) => task.step.call('one', 'child', task.files['in'])).start();
+  const task = await client.enqueue(queue, 'parent', 1, {
+    files: { in: { source: files.in, contentType: 'text/x-own' } },
+  });
+  const [file, text] = (await task.result()) as [TaskFile, string];
+  assert.deepEqual([file.name, file.content_type, text], ['in', 'text/x-own', 'input']);
+  // The result has the TaskFile of an input.
+  assert.equal(await textOf(task.openFile('in')), 'input');
 });
 
 test('the steps of a graph get files from its input and from each other', async (t) => {

@@ -10,13 +10,17 @@ import type { OpenedFile, TaskFile } from './types';
 const partBytes = 1 << 20;
 const partsAhead = 3;
 
-export type FileSelector = Pick<api.ReadFileRequestInit, 'taskId' | 'name' | 'input' | 'fileId' | 'fencingToken'>;
+export type FileSelector = Pick<api.ReadFileRequestInit, 'taskId' | 'name' | 'input' | 'fileId' | 'fencingToken'> & {
+  /** Of the caller's `TaskFile`. The broker stores one only for the files of the task. */
+  contentType?: string;
+};
 
 export async function openStored(calls: FileCalls, selector: FileSelector, signal: AbortSignal): Promise<OpenedFile> {
   const { file, data } = await calls('read', { ...selector, length: partBytes }, signal);
   // The name may come to mean another file, as when the task completes.
   const request = { ...selector, name: undefined, fileId: file!.fileId, length: partBytes };
-  return new Download(toTaskFile(file!), data, (offset, stop) => calls('read', { ...request, offset }, stop), signal);
+  const shown = toTaskFile({ ...file!, contentType: selector.contentType ?? file!.contentType });
+  return new Download(shown, data, (offset, stop) => calls('read', { ...request, offset }, stop), signal);
 }
 
 class Download extends Readable implements OpenedFile {

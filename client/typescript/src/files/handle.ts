@@ -29,10 +29,10 @@ export function asStoredFile(value: unknown): api.TaskFile | undefined {
   return complete ? ({ name, contentType, size: Number(size), sha256, fileId } as api.TaskFile) : undefined;
 }
 
-/** The fields of a request that select a file. */
-export function selectFile(file: unknown): { name: string; fileId?: string } {
+/** The fields of a request that select a file, and the content type to show for it. */
+export function selectFile(file: unknown): { name: string; fileId?: string; contentType?: string } {
   if (typeof file === 'string') return { name: file };
   const stored = asStoredFile(file);
-  if (stored !== undefined) return { name: stored.name, fileId: stored.fileId };
+  if (stored !== undefined) return { name: stored.name, fileId: stored.fileId, contentType: stored.contentType };
   throw invalidField('file', `must be a file's name or a TaskFile, got ${shown(file)}`);
 }

@@ -8,7 +8,7 @@ import type { TaskContext } from '../worker/task_context';
 import { linkSignal, type FileCalls } from './calls';
 import { downloadTo } from './destination';
 import { openStored, type FileSelector } from './download';
-import { asStoredFile, checkFileName, toTaskFile } from './handle';
+import { asStoredFile, checkFileName, selectFile, toTaskFile } from './handle';
 import { markPermanent } from './permanent';
 import { abandon, toDraft, type DraftFile } from './source';
 import type { FileDestination, OpenedFile, TaskFile } from './types';
@@ -87,8 +87,7 @@ export class RunFiles {
   }
 
   private selectorOf(file: string | TaskFile): FileSelector {
-    const stored = asStoredFile(file);
-    if (stored !== undefined) return { name: stored.name, fileId: stored.fileId };
+    if (asStoredFile(file) !== undefined) return selectFile(file);
     if (typeof file !== 'string')
       throw markPermanent(invalidField('file', `must be the name of an input or a TaskFile, got ${shown(file)}`));
     const inputs = this.task.delivery.spec!.files;
