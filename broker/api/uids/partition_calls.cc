@@ -14,7 +14,6 @@ void MergeUidRecords(const records::UidRecords& response, records::UidRecords* m
     const records::UidRecord& from = response.records(i);
     records::UidRecord& to = i < merged->records_size() ? *merged->mutable_records(i) : *merged->add_records();
     if (to.task_id() == 0) to.set_task_id(from.task_id());
-    if (to.cancellations().empty()) *to.mutable_cancellations() = from.cancellations();
     if (from.has_rejection() && from.rejection().time() >= to.rejection().time()) {
       *to.mutable_rejection() = from.rejection();
     }

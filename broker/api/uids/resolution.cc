@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "broker/api/access/claims.h"
-#include "broker/api/fields.h"
 #include "broker/api/lookup/task_key.h"
 #include "broker/api/uids/resolve.h"
 #include "broker/api/uids/uid.h"
@@ -13,12 +12,16 @@
 #include "common/status_details.h"
 #include "fmt/format.h"
 #include "google/protobuf/descriptor.h"
+#include "penstock/v1/file_service.pb.h"
+#include "penstock/v1/workflow_service.pb.h"
 
 namespace penstock::broker::uids {
 namespace {
 
-// The uids of a longer list count as invalid IDs, because the core reads all records in one step.
-constexpr int kListedUidsMax = 10'000;
+// No method accepts a longer list.
+constexpr int kListedUidsMax = 100'000;
+// The core reads the records of one query in one step.
+constexpr size_t kUidsPerQuery = 1'000;
 
 // Only a bulk job's request nests its filter, and by one level.
 void AddFilterFields(const google::protobuf::Descriptor& message, const FieldChain& parents,
@@ -43,11 +46,23 @@ bool IsTaskIdInUuidForm(const std::string& text, const ApiLimits& limits) {
   return task && task->partition() < limits.placement.partitions();
 }
 
+// Such a request names a lease, which has its task's ID.
+bool IsOfLeaseHolder(const Method& method) {
+  if (method.request == &v1::UploadFileRequest::default_instance()) return true;
+  return method.right == Right::kWork && method.request != &v1::FinishCallbackRequest::default_instance();
+}
+
+records::UidQuery QueryOf(absl::Span<const NamedUid> named) {
+  records::UidQuery query;
+  for (const NamedUid& one : named) query.add_uids(one.uid);
+  return query;
+}
+
 }  // namespace
 
 std::vector<FieldChain> TaskIdFieldsOf(const Method& method) {
   std::vector<FieldChain> fields;
-  if (method.right == Right::kWork) return fields;  // a lease has its task's ID
+  if (IsOfLeaseHolder(method)) return fields;
   const google::protobuf::Descriptor& request = *method.request->GetDescriptor();
   for (const char* name : {"task_id", "task_ids"}) {
     if (const google::protobuf::FieldDescriptor* field = request.FindFieldByName(name)) fields.push_back({field});
@@ -78,15 +93,6 @@ std::vector<NamedUid> FindNamedUids(const Method& method, const google::protobuf
   return named;
 }
 
-std::vector<std::string> QueuePatternsOf(const Pass* pass, Right right) {
-  if (Allows(pass, right, kAllQueues)) return {std::string(kAllQueues)};
-  std::vector<std::string> patterns;
-  for (const AccessRule& rule : *pass->grant.rules) {
-    if (rule.rights.Has(right)) patterns.insert(patterns.end(), rule.queues.begin(), rule.queues.end());
-  }
-  return patterns;
-}
-
 std::unique_ptr<const Resolution> Resolution::Admit(const Method& method, Api& api,
                                                     const google::protobuf::Message& request, const Caller& caller,
                                                     std::vector<NamedUid> named) {
@@ -108,26 +114,33 @@ std::unique_ptr<const Resolution> Resolution::Admit(const Method& method, Api& a
 
 Resolution::Resolution(Api& api, const google::protobuf::Message& request, std::shared_ptr<const Pass> pass,
                        std::vector<NamedUid> named)
-    : api_(api), request_(request), pass_(std::move(pass)), named_(std::move(named)) {
-  for (const NamedUid& one : named_) query_.add_uids(one.uid);
-  for (const Right right : {Right::kRead, Right::kSubmit}) {
-    for (const std::string& pattern : QueuePatternsOf(pass_.get(), right)) query_.add_queue_patterns(pattern);
-  }
-}
+    : api_(api), request_(request), pass_(std::move(pass)), named_(std::move(named)) {}
 
 void Resolution::Find(absl::Duration patience, PartitionCalls::Done done) const {
   // The caller's permissions may have changed during a wait.
   if (pass_ != nullptr && !api_.gate.StillHolds(*pass_, WallNow())) return done(StoppingError());
-  records::FindUidsRequest request;
-  *request.mutable_query() = query_;
-  const auto calls = std::make_shared<PartitionCalls>(api_, PartitionCalls::Completion::kMerged, patience);
-  calls->AddForEachPartition(std::move(request));
-  calls->Start(std::move(done));
+  FindRest(ElapsedNow() + patience, std::make_shared<records::UidRecords>(), std::move(done));
 }
 
-std::shared_ptr<PartitionCalls> Resolution::PrepareWait() const {
+void Resolution::FindRest(absl::Duration deadline, const std::shared_ptr<records::UidRecords>& found,
+                          PartitionCalls::Done done) const {
+  const auto known = static_cast<size_t>(found->records_size());
+  if (known >= named_.size()) return done(*found);
+  records::FindUidsRequest request;
+  *request.mutable_query() = QueryOf(absl::MakeConstSpan(named_).subspan(known, kUidsPerQuery));
+  const auto calls =
+      std::make_shared<PartitionCalls>(api_, PartitionCalls::Completion::kMerged, deadline - ElapsedNow());
+  calls->AddForEachPartition(std::move(request));
+  calls->Start([this, deadline, found, done = std::move(done)](const absl::StatusOr<records::UidRecords>& part) {
+    if (!part.ok()) return done(part);
+    found->MergeFrom(*part);
+    FindRest(deadline, found, done);
+  });
+}
+
+std::shared_ptr<PartitionCalls> Resolution::PrepareWait(absl::Span<const NamedUid> awaited) const {
   records::AwaitUidsRequest request;
-  *request.mutable_query() = query_;
+  *request.mutable_query() = QueryOf(awaited);
   auto calls = std::make_shared<PartitionCalls>(api_, PartitionCalls::Completion::kFirstEnd, absl::InfiniteDuration());
   calls->AddForEachPartition(std::move(request));
   return calls;
@@ -154,14 +167,6 @@ std::shared_ptr<google::protobuf::Message> Resolution::Rewrite(const records::Ui
 }
 
 absl::StatusOr<v1::Task> Resolution::StandIn(const NamedUid& named, const records::UidRecord& record) const {
-  v1::Task task;
-  task.set_task_id(named.text);
-  if (!record.cancellations().empty()) {
-    task.set_state(v1::TASK_STATE_CANCELLED);
-    task.set_cancel_reason(record.cancellations(0).reason());
-    SetTimestamp(record.cancellations(0).time(), task.mutable_end_time());
-    return task;
-  }
   if (record.has_rejection()) {
     const records::UidRecord::Rejection& rejection = record.rejection();
     const bool visible = rejection.queue().empty() || Allows(pass_.get(), Right::kRead, rejection.queue());
@@ -175,6 +180,8 @@ absl::StatusOr<v1::Task> Resolution::StandIn(const NamedUid& named, const record
                     "period, or its outbox row was never relayed",
                     named.text));
   }
+  v1::Task task;
+  task.set_task_id(named.text);
   task.set_state(v1::TASK_STATE_SCHEDULED);
   task.set_waiting_reason("the relay has not enqueued its outbox row");
   return task;

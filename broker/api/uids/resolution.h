@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "broker/api/methods.h"
 #include "broker/api/uids/partition_calls.h"
 #include "penstock/v1/task.pb.h"
@@ -24,13 +25,6 @@ struct NamedUid {
 std::vector<NamedUid> FindNamedUids(const Method& method, const google::protobuf::Message& request,
                                     const ApiLimits& limits);
 
-// The queues for which the caller has the permission.
-std::vector<std::string> QueuePatternsOf(const Pass* pass, Right right);
-
-inline bool IsPending(const absl::StatusOr<v1::Task>& stand_in) {
-  return stand_in.ok() && stand_in->state() == v1::TASK_STATE_SCHEDULED;
-}
-
 // The uids of one request, and what its caller may learn about them.
 class Resolution {
  public:
@@ -46,22 +40,25 @@ class Resolution {
   const std::shared_ptr<const Pass>& pass() const { return pass_; }
   const std::vector<NamedUid>& named() const { return named_; }
 
-  // Calls `done` with one record for each of named().
+  // Calls `done` with one record for each of named(). This object must exist until then.
   void Find(absl::Duration patience, PartitionCalls::Done done) const;
-  // Once started, these calls end when Find may have something new.
-  std::shared_ptr<PartitionCalls> PrepareWait() const;
+  // Once started, these calls end when one of the rows has been enqueued or rejected.
+  std::shared_ptr<PartitionCalls> PrepareWait(absl::Span<const NamedUid> awaited) const;
 
   // A copy of the request, in which each uid with a task is replaced with the task's ID.
   std::shared_ptr<google::protobuf::Message> Rewrite(const records::UidRecords& found) const;
-  // What a wait returns for a uid without a task: a scheduled task, a cancelled one, or an error.
+  // What a wait returns for a uid without a task: a scheduled task while its row may still arrive, or an error.
   absl::StatusOr<v1::Task> StandIn(const NamedUid& named, const records::UidRecord& record) const;
 
  private:
+  // Appends the records that `found` lacks.
+  void FindRest(absl::Duration deadline, const std::shared_ptr<records::UidRecords>& found,
+                PartitionCalls::Done done) const;
+
   Api& api_;
   const google::protobuf::Message& request_;
   const std::shared_ptr<const Pass> pass_;
   const std::vector<NamedUid> named_;
-  records::UidQuery query_;
 };
 
 }  // namespace penstock::broker::uids

@@ -16,16 +16,22 @@
 #include "common/protobuf_compat.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "penstock/v1/bulk_service.pb.h"
+#include "penstock/v1/file_service.pb.h"
 #include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker::uids {
 namespace {
 
+// How long a call that needs the task itself waits for the relay, so that it can follow the row's commit directly.
+constexpr absl::Duration kRelayGrace = absl::Seconds(5);
+
 absl::Status NotEnqueuedError(const NamedUid& named, const absl::StatusOr<v1::Task>& stand_in) {
   if (!stand_in.ok()) return absl::NotFoundError(stand_in.status().message());
-  const char* const cause = IsPending(stand_in) ? "wait for it or retry later" : "it has been cancelled";
   return absl::NotFoundError(
-      fmt::format("task {} not found, because no outbox row with this uid has been relayed; {}", named.text, cause));
+      fmt::format("task {} not found, because no outbox row with this uid has been relayed; check that its transaction "
+                  "has committed and that penstock-relay is running",
+                  named.text));
 }
 
 // A unary call with uids. Its steps run one after another, on any thread. Owns itself until its end.
@@ -86,8 +92,16 @@ class UidCall final : public Call, public std::enable_shared_from_this<UidCall> 
     } else if (const auto* wait = MessageAs<v1::WaitTaskRequest>(&request_)) {
       timeout_ = limits.wait_max;
       return ReadSpan(FieldPath("timeout"), wait->has_timeout(), wait->timeout(), 0, limits.wait_max, &timeout_);
+    } else if (MayAwaitRelay()) {
+      timeout_ = ToMicros(std::min(kRelayGrace, Patience() / 2));
     }
     return absl::OkStatus();
+  }
+
+  // The dashboard looks up any UUID that a person searches for. A worker's task has been enqueued.
+  bool MayAwaitRelay() const {
+    const auto* read = MessageAs<v1::ReadFileRequest>(&request_);
+    return !caller().dashboard && (read == nullptr || read->fencing_token() == 0);
   }
 
   Span TimeLeft() const { return std::max<Span>(timeout_ - ToMicros(ElapsedNow() - start_), 0); }
@@ -101,8 +115,21 @@ class UidCall final : public Call, public std::enable_shared_from_this<UidCall> 
   void OnFound(const records::UidRecords& found) {
     rewritten_ = resolution_->Rewrite(found);
     if (auto* many = MessageAs<v1::WaitTasksRequest>(rewritten_.get())) return OnFoundMany(found, many);
+    std::vector<int> unknown;
     for (int i = 0; i < found.records_size(); ++i) {
-      if (found.records(i).task_id() == 0) return OnUnrelayed(resolution_->named()[i], found.records(i));
+      const NamedUid& named = resolution_->named()[i];
+      if (found.records(i).task_id() != 0) continue;
+      if (!named.field->back()->is_repeated()) return OnUnrelayed(named, found.records(i));
+      if (resolution_->StandIn(named, found.records(i)).ok() && AwaitRows({&named, 1})) return;
+      unknown.push_back(named.index);
+    }
+    if (auto* job = MessageAs<v1::StartSelectedBulkJobRequest>(rewritten_.get()); job != nullptr && !unknown.empty()) {
+      // A bulk job skips unknown tasks. An empty list would have another meaning.
+      if (std::ssize(unknown) == job->task_ids_size()) return OnUnrelayed(resolution_->named()[0], found.records(0));
+      for (auto index = unknown.rbegin(); index != unknown.rend(); ++index) {
+        job->mutable_task_ids()->SwapElements(*index, job->task_ids_size() - 1);
+        job->mutable_task_ids()->RemoveLast();
+      }
     }
     if (auto* wait = MessageAs<v1::WaitTaskRequest>(rewritten_.get())) SetDuration(TimeLeft(), wait->mutable_timeout());
     Proceed();
@@ -113,11 +140,10 @@ class UidCall final : public Call, public std::enable_shared_from_this<UidCall> 
     if (const auto* cancel = MessageAs<v1::CancelTaskRequest>(&request_)) {
       return absl::IsNotFound(stand_in.status()) ? End(stand_in.status()) : CancelRow(named, *cancel);
     }
+    if (stand_in.ok() && AwaitRows({&named, 1})) return;
     auto* const waited = MessageAs<v1::WaitTaskResponse>(response_);
     if (waited == nullptr) return End(NotEnqueuedError(named, stand_in));
     if (!stand_in.ok()) return End(stand_in.status());
-    if (IsPending(stand_in) && AwaitRows()) return;
-    waited->set_finished(!IsPending(stand_in));
     *waited->mutable_task() = *std::move(stand_in);
     End(absl::OkStatus());
   }
@@ -129,8 +155,8 @@ class UidCall final : public Call, public std::enable_shared_from_this<UidCall> 
       if (found.records(i).task_id() != 0) continue;
       const NamedUid& named = resolution_->named()[i];
       has_no_task[named.index] = true;
-      absl::StatusOr<v1::Task> stand_in = resolution_->StandIn(named, found.records(i));
-      if (!IsPending(stand_in)) *unrelayed_.add_entries() = ToWaitEntry(named.index, std::move(stand_in));
+      const absl::Status failure = resolution_->StandIn(named, found.records(i)).status();
+      if (!failure.ok()) *unrelayed_.add_entries() = ToWaitEntry(named.index, failure);
     }
     google::protobuf::RepeatedPtrField<std::string> task_ids;
     for (int i = 0; i < many->task_ids_size(); ++i) {
@@ -139,7 +165,7 @@ class UidCall final : public Call, public std::enable_shared_from_this<UidCall> 
       *task_ids.Add() = many->task_ids(i);
     }
     if (task_ids.empty()) {
-      if (!unrelayed_.entries().empty() || !AwaitRows()) End(absl::OkStatus());
+      if (!unrelayed_.entries().empty() || !AwaitRows(resolution_->named())) End(absl::OkStatus());
       return;
     }
     many->mutable_task_ids()->Swap(&task_ids);
@@ -153,10 +179,10 @@ class UidCall final : public Call, public std::enable_shared_from_this<UidCall> 
   }
 
   // False: the timeout has expired.
-  bool AwaitRows() {
+  bool AwaitRows(absl::Span<const NamedUid> awaited) {
     const Span time_left = TimeLeft();
     if (time_left == 0) return false;
-    const std::shared_ptr<PartitionCalls> wait = resolution_->PrepareWait();
+    const std::shared_ptr<PartitionCalls> wait = resolution_->PrepareWait(awaited);
     {
       MutexLock lock(mu_);
       if (woken_) return false;
@@ -219,7 +245,13 @@ class UidCall final : public Call, public std::enable_shared_from_this<UidCall> 
   }
 
   std::vector<std::string> CancellableQueues() const {
-    return QueuePatternsOf(resolution_->pass().get(), Right::kOperate);
+    const Pass* const pass = resolution_->pass().get();
+    if (Allows(pass, Right::kOperate, kAllQueues)) return {std::string(kAllQueues)};
+    std::vector<std::string> patterns;
+    for (const AccessRule& rule : *pass->grant.rules) {
+      if (rule.rights.Has(Right::kOperate)) patterns.insert(patterns.end(), rule.queues.begin(), rule.queues.end());
+    }
+    return patterns;
   }
 
   void OnRowCancelled() {

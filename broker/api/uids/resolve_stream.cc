@@ -49,26 +49,24 @@ class UidStream final : public OutStream::Source, public std::enable_shared_from
     if (found.records(0).task_id() != 0) return Proceed(resolution_->Rewrite(found));
     const absl::StatusOr<v1::Task> stand_in = resolution_->StandIn(resolution_->named().front(), found.records(0));
     if (!stand_in.ok()) return stream_->End(stand_in.status());
-    const bool pending = IsPending(stand_in);
     const auto* const output_request = MessageAs<v1::StreamOutputRequest>(request_.get());
-    const bool last = !pending || (output_request != nullptr && output_request->stored_only());
-    if (output_request == nullptr && (last || !has_waited_)) {
-      auto response = std::make_unique<v1::WatchTaskResponse>();
-      *response->mutable_task() = *stand_in;
-      stream_->Say(std::move(response), last);
-    } else if (last) {
-      // An output stream is otherwise silent, because only its first response names the task.
+    if (output_request != nullptr && output_request->stored_only()) {
       auto response = std::make_unique<v1::StreamOutputResponse>();
       response->set_task_id(stand_in->task_id());
-      if (!pending) *response->mutable_task() = *stand_in;
-      stream_->Say(std::move(response), /*last=*/true);
+      return stream_->Say(std::move(response), /*last=*/true);
     }
-    if (!last) AwaitRow();
+    // An output stream stays silent, because only its first response names the task.
+    if (output_request == nullptr && !has_waited_) {
+      auto response = std::make_unique<v1::WatchTaskResponse>();
+      *response->mutable_task() = *stand_in;
+      stream_->Say(std::move(response));
+    }
+    AwaitRow();
   }
 
   void AwaitRow() {
     if (!std::exchange(has_waited_, true)) stream_->Attach(shared_from_this());
-    const std::shared_ptr<PartitionCalls> wait = resolution_->PrepareWait();
+    const std::shared_ptr<PartitionCalls> wait = resolution_->PrepareWait(resolution_->named());
     {
       MutexLock lock(mu_);
       if (ended_) return;

@@ -19,8 +19,6 @@ using Cancellation = records::UidRecord::Cancellation;
 
 // The first cancellation that applies to the row's task, or null.
 const Cancellation* FindCancellation(const records::UidRecord& record, const NewTask& task);
-// The first cancellation that could apply to one of the query's queues, or null.
-const Cancellation* FindVisibleCancellation(const records::UidRecord& record, const records::UidQuery& query);
 
 // A copy of an enqueue, in which the cancelled tasks have no effect on other tasks.
 class IsolatedEnqueue {

@@ -14,21 +14,8 @@ namespace {
 
 constexpr int kCancellationsMax = 16;
 
-// What FindUids returns of a record.
-records::UidRecord ViewOf(const records::UidRecord& record, const records::UidQuery& query) {
-  records::UidRecord view;
-  view.set_task_id(record.task_id());
-  if (record.has_rejection()) *view.mutable_rejection() = record.rejection();
-  if (const Cancellation* cancellation = FindVisibleCancellation(record, query)) {
-    *view.add_cancellations() = *cancellation;
-    view.mutable_cancellations(0)->clear_queue_patterns();
-  }
-  return view;
-}
-
-bool EndsWait(const records::UidRecord& record, const records::UidQuery& query) {
-  return record.task_id() != 0 || record.has_rejection() || FindVisibleCancellation(record, query) != nullptr;
-}
+// A cancellation does not end a wait, because only the row shows whether it applies.
+bool EndsWait(const records::UidRecord& record) { return record.task_id() != 0 || record.has_rejection(); }
 
 }  // namespace
 
@@ -76,11 +63,12 @@ void UidTable::Apply(const FindCommand& command) {
   const records::UidQuery& query = *command.query;
   const auto found = std::make_shared<records::UidRecords>();
   for (const std::string& uid : query.uids()) {
-    const absl::StatusOr<records::UidRecord> record = Read(uid);
+    absl::StatusOr<records::UidRecord> record = Read(uid);
     if (!record.ok()) return context_.ReplyTo(command.ticket, Annotate(record.status(), "the record of a uid"));
     if (!command.wait) {
-      *found->add_records() = ViewOf(*record, query);
-    } else if (EndsWait(*record, query)) {
+      record->clear_cancellations();
+      *found->add_records() = *std::move(record);
+    } else if (EndsWait(*record)) {
       return context_.ReplyTo(command.ticket, absl::OkStatus());
     }
   }
@@ -154,11 +142,11 @@ void UidTable::Write(const std::string& uid, Span retention, records::UidRecord 
   record.set_keep_until(context_.now.wall + retention);
   context_.Put(Family::kIndex, key, record);
   context_.forgotten[BucketOf(record.keep_until())].push_back(std::move(key));
-  if (awaited_.empty()) return;
+  if (awaited_.empty() || !EndsWait(record)) return;
 
   std::vector<Ticket> ended;
   for (auto it = awaited_.lower_bound({uid, Ticket()}); it != awaited_.end() && it->first == uid; ++it) {
-    if (EndsWait(record, *queries_.at(it->second))) ended.push_back(it->second);
+    ended.push_back(it->second);
   }
   for (const Ticket ticket : ended) {
     Unwatch(ticket);

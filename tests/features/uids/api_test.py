@@ -11,12 +11,16 @@ from harness.tiers import main
 from harness.waiting import until
 from uid_case import DAY, ROOT, UidCase, new_uid
 
+# The broker does not wait for the relay on behalf of the dashboard.
+NO_GRACE = {"Penstock-Client": "dashboard"}
+
 
 class Lookup(UidCase):
     def test_a_uid_works_wherever_a_task_id_does(self) -> None:
         self.on_disk()
         uid = new_uid()
-        self.assertIn("outbox row", self.refused("not_found", self.get, uid))
+        unrelayed = self.refused("not_found", self.b.web, "GetTask", {"taskId": uid}, headers=NO_GRACE)
+        self.assertIn("penstock-relay", unrelayed)
         task = self.arrive(uid, delay="60s")
         self.crash()
         for form in (uid, uid.upper(), uid.replace("-", "")):
@@ -29,12 +33,43 @@ class Lookup(UidCase):
         for method in ("ListTasks", "SearchTasks"):
             children = self.call(method, filter={"queue": "q", "parent": uid})["tasks"]
             self.assertEqual([one["taskId"] for one in children], [step["taskId"]])
+        for method in ("GetWorkflow", "ListTaskLogLines", "CreateResultLink", "CreateStreamLink"):
+            self.call(method, taskId=uid)
+        self.call("CreateFileLink", taskId=uid, name="out")
+        self.signal(uid, "go")
+        self.refused("aborted", self.call, "FinishCallback", taskId=uid, callbackId=1, outcome={"complete": {}})
         self.take("c").complete()
         run.complete(7)
         self.assertEqual(self.b.http("GET", f"/tasks/{uid}/result").body, b"7")
         self.assertIn(b"event: end", self.b.http("GET", f"/tasks/{uid}/stream").body)
+        self.call("PreviewDeleteTask", taskId=uid)
         self.call("DeleteTask", taskId=uid)
         self.refused("not_found", self.call, "WaitTask", taskId=uid)
+
+    def test_a_bulk_job_takes_any_number_of_uids_and_skips_unknown_ones(self) -> None:
+        self.with_clock()
+        uids = [new_uid() for _ in range(1001)]
+        self.call("AdvanceCursor", queue="q", name="outbox", tasks=[child(queue="q")] * len(uids), uids=uids)
+        spec = {"action": "BULK_ACTION_CANCEL", "filter": {"queue": "q"}}
+        unknown = new_uid(age=2 * DAY)
+        self.refused("not_found", self.call, "StartSelectedBulkJob", spec=spec, taskIds=[unknown])
+        ids = [unknown, *uids[1:] * 10, unknown, uids[0]]
+        self.await_bulk(self.call("StartSelectedBulkJob", spec=spec, taskIds=ids)["job"]["jobId"])
+        self.assertEqual(self.count("available"), 0)
+
+    def test_other_calls_give_the_relay_a_moment(self) -> None:
+        self.with_clock()
+
+        def link_precedes_its_row() -> bool:
+            uid = new_uid()
+            call = self.open("CreateFileLink", taskId=uid, name="out")
+            self.peek(uid, "0.2s")
+            self.arrive(uid)
+            with suppress(Refused):
+                return "url" in next(call)
+            return False
+
+        until(link_precedes_its_row)
 
     def test_a_duplicate_names_the_holder_and_another_queue_cannot_take_a_uid(self) -> None:
         self.with_clock()
@@ -62,20 +97,23 @@ class Lookup(UidCase):
     def test_a_record_lasts_as_long_as_its_task_and_at_least_a_day(self) -> None:
         self.with_clock()
         self.configure("q", resultRetention="60s")
-        brief, waiting, rejected, cancelled = (str(uuid.uuid4()) for _ in range(4))
+        brief, waiting, rejected, cancelled, forgotten = (str(uuid.uuid4()) for _ in range(5))
         self.arrive(brief)
         self.take("t").complete()
         self.arrive(waiting)
+        for uid in (cancelled, forgotten):
+            self.call("CancelTask", taskId=uid)
         self.reject(rejected)
-        self.call("CancelTask", taskId=cancelled)
         self.b.advance(DAY - 600)
         until(lambda: self.wait_once(brief, timeout="0s") == {0: 5})
         self.b.advance(28 * DAY)
         until(lambda: not self.wait_once(brief, timeout="0s"))
         self.assertEqual(self.state(waiting), "available")
-        self.assertEqual(self.wait_once(rejected, cancelled), {0: 9, 1: "cancelled"})
+        self.assertEqual(self.wait_once(rejected), {0: 9})
+        self.assertEqual(self.state(self.arrive(cancelled)), "cancelled")
         self.b.advance(2 * DAY)
-        until(lambda: not self.wait_once(rejected, cancelled, timeout="0s"))
+        until(lambda: not self.wait_once(rejected, timeout="0s"))
+        self.assertEqual(self.state(self.arrive(forgotten)), "available")
 
     def test_an_old_uuid_v7_without_a_record_is_not_found_at_once(self) -> None:
         self.with_clock()
@@ -93,7 +131,8 @@ class Waiting(UidCase):
         wait, output = self.open("WaitTask", taskId=uid), self.open("StreamOutput", taskId=uid)
         many, watch = self.open("WaitTasks", taskIds=[uid]), self.watch(uid)
         self.assertEqual(self.peek(uid, "0.05s"), "scheduled")
-        self.assertEqual(self.b.http("GET", f"/tasks/{uid}/result").status, 202)
+        for path in ("result", "files/out", "files/in?input=true"):
+            self.assertEqual(self.b.http("GET", f"/tasks/{uid}/{path}").status, 202)
         self.assertEqual(list(self.open("StreamOutput", taskId=uid, storedOnly=True)), [{"taskId": uid}])
         task = self.arrive(uid)
         self.assertEqual(next(output)["taskId"], task)
@@ -118,6 +157,7 @@ class Waiting(UidCase):
             self.assertIn("too large", self.refused("failed_precondition", next, stream))
         self.crash()
         self.assertIn("too large", self.refused("not_found", self.get, uid))
+        self.assertEqual(self.b.http("GET", f"/tasks/{uid}/result").status, 409)
         request, headers = f'{{"taskId": "{uid}"}}', {"Content-Type": "application/json"}
         self.assertIn(b"google.rpc.ErrorInfo", self.b.http("POST", path_of("WaitTask"), request, headers).body)
         self.arrive(uid)
@@ -153,15 +193,14 @@ class Cancelling(UidCase):
     def test_an_early_cancellation_is_durable_and_the_task_never_starts(self) -> None:
         self.on_disk()
         uid = new_uid()
-        watch, output = self.watch(uid), self.open("StreamOutput", taskId=uid)
         cancelled = self.call("CancelTask", taskId=uid, reason="refunded")
         self.assertEqual(cancelled, {"state": "TASK_STATE_CANCELLED", "taskId": uid})
-        for stream in (watch, output):
-            self.assertEqual(word(list(stream)[-1]["task"]["state"]), "cancelled")
         self.crash()
-        self.assertEqual(self.ends(uid, "cancelled")["cancelReason"], "refunded")
+        watch, output = self.watch(uid), self.open("StreamOutput", taskId=uid)
         self.session("t").say({"credit": 1})
         task = self.arrive(uid)
+        for stream in (watch, output):
+            self.assertEqual(word(list(stream)[-1]["task"]["state"]), "cancelled")
         stored = self.get(uid)
         self.assertEqual((stored["taskId"], word(stored["state"])), (task, "cancelled"))
         self.assertEqual((stored["cancelReason"], stored.get("attempts")), ("refunded", None))
@@ -186,10 +225,10 @@ class Cancelling(UidCase):
         self.with_clock()
         other, rejected = new_uid(), new_uid()
         self.call("CancelTask", taskId=other, type="another")
+        self.assertEqual(self.peek(other), "scheduled")
         self.assertEqual(self.state(self.arrive(other)), "available")
         self.reject(rejected)
         self.call("CancelTask", taskId=rejected, type="t")
-        self.assertEqual(self.peek(rejected), "cancelled")
         self.assertEqual(self.state(self.arrive(rejected)), "cancelled")
 
 
@@ -216,11 +255,10 @@ class Permissions(UidCase):
     def test_an_early_cancellation_applies_only_to_the_queues_of_its_caller(self) -> None:
         self.token, uid = "r", new_uid()
         self.call("CancelTask", taskId=uid)
-        self.assertEqual(self.peek(uid), "cancelled")
         (entry,) = (one for one in self.call("ListAuditEntries")["entries"] if "CancelTask" in one["method"])
         self.assertEqual(entry["who"], "r")
-        self.token = "q"
-        self.assertEqual(self.peek(uid, "0.05s"), "scheduled")
+        for self.token in ("r", "root", "q"):
+            self.assertEqual(self.peek(uid, "0.05s"), "scheduled")
         self.assertEqual(self.state(self.arrive(uid)), "available")
 
     def test_only_readers_of_a_valid_queue_see_the_reason(self) -> None:

@@ -29,7 +29,6 @@ std::string UuidOf(size_t number) { return fmt::format("{:032x}", number); }
 uids::FindCommand FindUid(Ticket ticket, size_t number, bool wait) {
   const auto query = std::make_shared<records::UidQuery>();
   query->add_uids(uids::ParseUid(UuidOf(number)));
-  query->add_queue_patterns("*");
   return {ticket, query, wait};
 }
 
