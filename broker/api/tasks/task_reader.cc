@@ -5,6 +5,7 @@
 
 #include "broker/api/fields.h"
 #include "broker/api/tasks/convert.h"
+#include "broker/api/tasks/history_locator.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/api/workflows/task_overview.h"
 #include "broker/core/files/records.h"
@@ -308,12 +309,15 @@ absl::Status TaskReader::FillFromChange(TaskId task, const records::TaskRecord& 
 
 absl::StatusOr<bool> TaskReader::FillFromHistory(TaskId task, const std::vector<HistoryAddress>& addresses,
                                                  const TaskParts& parts, v1::Task* out) {
-  for (const HistoryAddress& address : addresses) {
+  std::vector<HistoryAddress> narrowed;
+  if (locator_ != nullptr) narrowed = locator_->Narrow(task, addresses);
+  for (const HistoryAddress& address : locator_ != nullptr ? narrowed : addresses) {
     const std::string key = keys_.History(address.bucket, address.sequence);
     auto value = store_->Get(Family::kHistory, key);
     if (absl::IsNotFound(value.status())) continue;
     RETURN_IF_ERROR(value.status());
     ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, *value));
+    if (locator_ != nullptr) RETURN_IF_ERROR(locator_->Note(address, body));
     bool found = false;
     absl::Status status;
     RETURN_IF_ERROR(VisitHistory(body, [&](const FinishedTask& finished) {

@@ -22,6 +22,8 @@
 
 namespace penstock::broker {
 
+class HistoryLocator;
+
 // When a dead letter is shown as the dead task that it is for its callers, instead of as it is in its dead-letter
 // queue.
 enum class AsFailed : uint8_t { kNo, kOnceCompleted, kAlways };
@@ -51,6 +53,9 @@ class TaskReader {
   // REQUIRES: store is not null.
   TaskReader(std::unique_ptr<StoreReader> store, uint8_t partition, ReadingTime time)
       : store_(std::move(store)), keys_(partition), time_(time) {}
+
+  // For a job that reads one of many tasks. `locator` must know that task, and outlive the reads.
+  void set_locator(HistoryLocator* locator) { locator_ = locator; }
 
   // NotFound: no such task, or it is finished and forgotten. DataLoss names the task.
   absl::Status Read(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out);
@@ -109,6 +114,7 @@ class TaskReader {
   const std::unique_ptr<StoreReader> store_;
   const Keys keys_;
   const ReadingTime time_;
+  HistoryLocator* locator_ = nullptr;
   // A list meets the same few again and again.
   std::shared_ptr<const TaskBlock> last_block_;
   absl::flat_hash_map<QueueId, std::unique_ptr<records::QueueRecord>> queues_;

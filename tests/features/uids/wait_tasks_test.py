@@ -23,9 +23,9 @@ class WaitTasks(UidCase):
         self.call("CancelTask", taskId=cancelled)
         self.call("CancelTask", taskId=self.arrive(relayed))
         unknown = ["0000000000001", "f000000000001", "?"]
-        found = self.wait_once(pending, waiting, rejected, cancelled, relayed, done, dead, done, *unknown)
-        outcomes = [FAILED_PRECONDITION, "cancelled", "cancelled", "completed", "dead", "completed"]
-        self.assertEqual(found, dict(enumerate([*outcomes, NOT_FOUND, NOT_FOUND, INVALID_ARGUMENT], 2)))
+        found = self.wait_once(pending, waiting, cancelled, rejected, relayed, done, dead, done, *unknown)
+        outcomes = [FAILED_PRECONDITION, "cancelled", "completed", "dead", "completed"]
+        self.assertEqual(found, dict(enumerate([*outcomes, NOT_FOUND, NOT_FOUND, INVALID_ARGUMENT], 3)))
 
     def test_the_timeout_returns_what_has_finished(self) -> None:
         self.with_clock()
@@ -47,6 +47,15 @@ class WaitTasks(UidCase):
         self.assertEqual([decode(entry["task"]["result"]) for entry in self.wait_all(*tasks)], list(range(1000)))
         for ids in ([], [*tasks, tasks[0]], [new_uid()] * 1001):
             self.refused("invalid_argument", self.call, "WaitTasks", taskIds=ids)
+
+    def test_it_finds_tasks_that_finished_in_many_commits(self) -> None:
+        self.with_clock()
+        tasks = self.enqueue(40)
+        for _ in range(20):
+            self.process("t", 2)
+        for numbers in (range(39, -1, -1), [39, 38]):
+            entries = self.wait_all(*(tasks[number] for number in numbers))
+            self.assertEqual([decode(entry["task"]["result"]) for entry in entries], list(numbers))
 
     def test_large_results_take_several_responses(self) -> None:
         self.with_clock()
