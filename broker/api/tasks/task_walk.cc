@@ -503,6 +503,9 @@ class Walker final : public std::enable_shared_from_this<Walker> {
 }  // namespace
 
 absl::StatusOr<TaskListing> ToListing(const v1::ListTasksRequest& request, const ApiLimits& limits) {
+  if (request.filter().queue().empty()) {
+    return BadField(FieldPath("filter.queue"), "is required; to list the tasks of all queues, use SearchTasks");
+  }
   TaskListing listing;
   ASSIGN_OR_RETURN(TaskFilter filter, TaskFilter::Make(FieldPath("filter"), request.filter(), limits));
   const auto& states = request.filter().states();
