@@ -13,7 +13,9 @@
 #include "broker/sqs/messages/task_headers.h"
 #include "broker/sqs/messages/text.h"
 #include "common/crypto/digest.h"
+#include "common/percent_encoding.h"
 #include "common/task_uuid.h"
+#include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::broker::sqs {
@@ -92,6 +94,16 @@ void AddSystemAttributes(const sqs_api::ReceiveMessageRequest& request, const pu
   }
 }
 
+// A JSON object with the path of each input file on the web port.
+std::string DownloadPathsOf(const Delivery& delivery, const v1::TaskSpec& spec) {
+  nlohmann::json paths = nlohmann::json::object();
+  for (const v1::TaskFile& file : spec.files()) {
+    paths[file.name()] = fmt::format("/tasks/{}/files/{}?fencingToken={}", delivery.task.ToString(),
+                                     PercentEncode(file.name()), delivery.token.value());
+  }
+  return PrintJson(paths);
+}
+
 }  // namespace
 
 absl::Status FromTask(const sqs_api::ReceiveMessageRequest& request, const pull::LeasedTask& task,
@@ -111,6 +123,11 @@ absl::Status FromTask(const sqs_api::ReceiveMessageRequest& request, const pull:
     // Returned even if it was not requested, because the body is misread without it.
     spec.mutable_headers()->erase(kEncodingAttribute);
     AddMessageAttribute(kEncodingAttribute, "base64", "String", message);
+  }
+  if (!spec.files().empty()) {
+    // Returned even if it was not requested, because the message is incomplete without it.
+    spec.mutable_headers()->erase(kFilesAttribute);
+    AddMessageAttribute(kFilesAttribute, DownloadPathsOf(delivery, spec), "String", message);
   }
   message->set_md5_of_body(HexMd5(message->body()));
   if (!request.message_attribute_names().empty())

@@ -14,6 +14,7 @@ inline constexpr char kDefaultTaskType[] = "sqs.message";
 // Message attributes with a meaning.
 inline constexpr char kTypeAttribute[] = "penstock.type";
 inline constexpr char kEncodingAttribute[] = "penstock.encoding";
+inline constexpr char kFilesAttribute[] = "penstock.files";
 
 // A JSON object with the data type of each attribute that is not a plain String.
 inline constexpr char kDataTypesHeader[] = "penstock-sqs-types";

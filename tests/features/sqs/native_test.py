@@ -1,6 +1,7 @@
 """SQS messages as tasks, and native tasks as messages."""
 
 import base64
+import hashlib
 import json
 import sys
 
@@ -47,6 +48,15 @@ class Native(SharedSqsCase):
         self.assertEqual(attributes, expected)
         self.delete(queue, messages[0])
         self.assertEqual(self.b.web("GetTask", {"taskId": task})["task"]["state"], "TASK_STATE_COMPLETED")
+
+    def test_a_consumer_can_download_the_input_files(self) -> None:
+        queue, name = unique_name(), "März #1.csv"
+        upload = {"queue": queue, "name": name, "data": b64("a,b"), "sha256": hashlib.sha256(b"a,b").hexdigest()}
+        for requested in ([], ["All"]):
+            self.b.enqueue(queue, files=[self.b.web("UploadFile", upload)["file"]], headers={"penstock.files": "{}"})
+            (message,) = self.receive(queue, MessageAttributeNames=requested, VisibilityTimeout=600)
+            paths = json.loads(message["MessageAttributes"]["penstock.files"]["StringValue"])
+            self.assertEqual(self.b.http("GET", paths[name]).body, b"a,b")
 
     def test_a_consumer_runs_the_step_of_a_workflow(self) -> None:
         queue = name_of(self.create())
