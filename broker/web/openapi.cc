@@ -73,11 +73,11 @@ constexpr char kOpenApiFrame[] = R"({
                   "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Error"}}}}}}},
   "/tasks/{taskId}/files/{name}": {"get": {
     "operationId": "GetFile", "tags": ["FileService"],
-    "description": "Download a task's output file with this name, or else its input file.",
+    "description": "Download a task's output or input file.",
     "parameters": [
       {"name": "taskId", "in": "path", "required": true, "schema": {"type": "string"}},
       {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}},
-      {"name": "input", "in": "query", "description": "Ignore outputs.", "schema": {"type": "boolean"}},
+      {"name": "input", "in": "query", "description": "Select an input instead of an output.", "schema": {"type": "boolean"}},
       {"name": "wait", "in": "query", "schema": {"type": "string"}, "example": "30s"},
       {"name": "fencingToken", "in": "query", "description": "For the worker that holds the lease.",
        "schema": {"type": "string", "format": "int64"}},

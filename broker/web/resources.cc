@@ -49,6 +49,11 @@ SelectedBytes SelectBytes(Exchange& exchange, const std::string& tag, size_t siz
   const HttpRequest& request = exchange.request;
   exchange.SetHeader("ETag", tag);
   exchange.SetHeader("Accept-Ranges", "bytes");
+  const std::string_view required = request.Header("if-match");
+  if (!required.empty() && required != "*" && required.find(tag) == std::string_view::npos) {
+    exchange.SetHeader("Cache-Control", "no-store");
+    return {412, 0, 0};
+  }
   // The library sends no body with 304, but says how long it is.
   const std::string_view known = request.Header("if-none-match");
   if (known == "*" || known.find(tag) != std::string_view::npos) return {304, 0, size};

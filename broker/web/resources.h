@@ -20,13 +20,13 @@ struct ByteRange {
 };
 ByteRange ParseRange(std::string_view header, size_t size);
 
-// The status of a response (200, 206, 304 or 416), and the bytes that its Content-Length counts.
+// The status of a response (200, 206, 304, 412 or 416), and the bytes that its Content-Length counts.
 struct SelectedBytes {
   int status = 200;
   size_t begin = 0;
   size_t end = 0;
 };
-// Applies If-None-Match, If-Range and Range, and sets the headers that they need. `tag` is a quoted ETag.
+// Applies If-Match, If-None-Match, If-Range and Range, and sets the headers that they need. `tag` is a quoted ETag.
 SelectedBytes SelectBytes(Exchange& exchange, const std::string& tag, size_t size);
 
 // Answers GET or HEAD with the bytes, a range of them, or 304. The other headers are set.

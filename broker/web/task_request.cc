@@ -8,6 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "broker/api/access/guard.h"
 #include "broker/api/fields.h"
+#include "broker/api/uids/uid.h"
 #include "broker/web/connect_error.h"
 #include "broker/web/resources.h"
 #include "broker/web/signed_links.h"
@@ -129,6 +130,10 @@ class WaitOverHttp final : public Call, public std::enable_shared_from_this<Wait
       status =
           absl::PermissionDeniedError(fmt::format("reading this {} requires the read-payloads permission", http_.noun));
     }
+    // Like a dead task, a rejected outbox row has no result.
+    if (absl::IsFailedPrecondition(status) && !uids::ParseUid(http_.task_id).empty()) {
+      return AnswerError(exchange, status, 409);
+    }
     if (!status.ok()) return http_.Fail(status);
     if (wait_ > 0) exchange.SetHeader("Preference-Applied", fmt::format("wait={}", wait_));
     Time end = task.has_forget_time() ? stored(task.forget_time()) : time.now;
@@ -159,11 +164,12 @@ void TaskRequest::Fail(const absl::Status& status) const {
                                           : TemporarilyUnavailable(noun));
 }
 
-void TaskRequest::AnswerUnfinished(const v1::Task& task) const {
+void TaskRequest::AnswerUnfinished(const v1::Task& task, std::string_view hint) const {
   exchange->SetHeader("Retry-After", "5");
   exchange->SetHeader("Refresh", "5");
-  exchange->AnswerText(202, link ? fmt::format("This {} is not ready yet.", noun)
-                                 : fmt::format("the task has not finished (state: {})", LowercaseStateOf(task)));
+  exchange->AnswerText(202, link
+                                ? fmt::format("This {} is not ready yet.", noun)
+                                : fmt::format("the task has not finished (state: {}){}", LowercaseStateOf(task), hint));
 }
 
 void TaskRequest::RejectIncomplete(const v1::Task& task) const {

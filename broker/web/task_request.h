@@ -25,7 +25,8 @@ struct TaskRequest {
   void Reject(const absl::Status& status, std::string_view for_people, int http_status = 0) const;
   // Rejects with the error of a call.
   void Fail(const absl::Status& status) const;
-  void AnswerUnfinished(const v1::Task& task) const;
+  // `hint` ends the text for callers without a link.
+  void AnswerUnfinished(const v1::Task& task, std::string_view hint = {}) const;
   // For a dead or cancelled task.
   void RejectIncomplete(const v1::Task& task) const;
 

@@ -74,7 +74,8 @@ absl::Status WebSite::CheckHost(const HttpRequest& request, Endpoint endpoint) c
 }
 
 bool WebSite::StreamsBody(const HttpRequest& head) const {
-  return head.path.ends_with("/files") && head.method == "POST" &&
+  // A PUT is rejected before its body.
+  return head.path.ends_with("/files") && (head.method == "POST" || head.method == "PUT") &&
          web::MatchRoute(head.path, prefix_).endpoint == Endpoint::kUpload;
 }
 

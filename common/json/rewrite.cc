@@ -35,7 +35,10 @@ absl::Status RewriteMember(int depth, std::string_view value, Edit edit, Member*
   member->value += '[';
   size_t index = 0;
   for (std::string_view items = Contents(value); !items.empty(); ++index) {
-    const absl::Status status = RewriteAt(depth, type, TakeValue(&items), edit, &member->value);
+    const std::string_view item = TakeValue(&items);
+    // Protobuf would skip it.
+    const absl::Status status = item == "null" ? absl::InvalidArgumentError("expected an object, got null")
+                                               : RewriteAt(depth, type, item, edit, &member->value);
     if (!status.ok()) return WithParent(fmt::format("{}[{}]", member->name, index), status);
     if (!items.empty()) member->value += ',';
   }

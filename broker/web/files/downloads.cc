@@ -38,6 +38,11 @@ std::string ContentDispositionOf(std::string_view name) {
   return fmt::format(R"(attachment; filename="{}"; filename*=UTF-8''{})", ascii, PercentEncode(name));
 }
 
+bool HasInput(const v1::Task& task, std::string_view name) {
+  return std::any_of(task.spec().files().begin(), task.spec().files().end(),
+                     [name](const v1::TaskFile& file) { return file.name() == name; });
+}
+
 // Owned by its current call or write.
 class Download final : public std::enable_shared_from_this<Download> {
  public:
@@ -47,6 +52,7 @@ class Download final : public std::enable_shared_from_this<Download> {
   void Start(std::optional<FoundTask> found) {
     http_.exchange->reservation = nullptr;  // that of the result, which is not sent
     found_ = std::move(found);
+    if (found_) read_.set_task_id(found_->task.task_id());  // so that a uid is resolved only once
     Read(0, 0, &Download::OnFile);
   }
 
@@ -71,7 +77,7 @@ class Download final : public std::enable_shared_from_this<Download> {
     Exchange& exchange = *http_.exchange;
     const v1::TaskFile& file = response.file();
     error_headers_ = exchange.headers;
-    // Until the task completes, its input may be deleted, and an output may take the name.
+    // Until the task completes, its input may be deleted at any time.
     if (found_ && found_->task.state() == v1::TASK_STATE_COMPLETED) {
       exchange.SetHeader("Cache-Control", CacheControlFor(found_->cacheable_for, http_.link.has_value()));
     }
@@ -79,7 +85,7 @@ class Download final : public std::enable_shared_from_this<Download> {
     if (!http_.link) exchange.SetHeader("Vary", "Authorization, Cookie, Origin");
     // The file ID must stay secret, so the ETag is the checksum.
     selected_ = SelectBytes(exchange, fmt::format("\"{}\"", PercentEncode(file.sha256())), file.size());
-    if (selected_.status == 416) return exchange.Answer(416, "");
+    if (selected_.status >= 400) return exchange.Answer(selected_.status, "");
     exchange.SetHeader("Content-Security-Policy", "sandbox");
     exchange.SetHeader("Content-Type",
                        IsSafeContentType(file.content_type()) ? file.content_type() : "application/octet-stream");
@@ -96,7 +102,8 @@ class Download final : public std::enable_shared_from_this<Download> {
     const bool missing = absl::IsNotFound(status) || absl::IsFailedPrecondition(status);
     if (!missing) return http_.Fail(status);
     if (found_ && !read_.input()) {
-      if (!found_->finished) return http_.AnswerUnfinished(found_->task);
+      const std::string_view hint = HasInput(found_->task, read_.name()) ? "; to get its input, add ?input=true" : "";
+      if (!found_->finished) return http_.AnswerUnfinished(found_->task, hint);
       if (found_->task.state() != v1::TASK_STATE_COMPLETED) return http_.RejectIncomplete(found_->task);
     }
     http_.Fail(absl::NotFoundError(status.message()));
@@ -151,6 +158,8 @@ void StartDownload(TaskRequest http, v1::ReadFileRequest read) {
   if (read.fencing_token() != 0)
     return std::make_shared<Download>(std::move(http), std::move(read))->Start(std::nullopt);
   AwaitTask(std::move(http), [read = std::move(read)](const TaskRequest& request, FoundTask found) {
+    // The relay has not enqueued this outbox row.
+    if (!found.finished && !found.task.has_create_time()) return request.AnswerUnfinished(found.task);
     std::string().swap(*found.task.mutable_result());
     std::make_shared<Download>(request, read)->Start(std::move(found));
   });

@@ -78,7 +78,7 @@ class Upload final : public std::enable_shared_from_this<Upload> {
 
   // Sends what it can. Returns whether there is room for more of the body.
   bool SendParts() {
-    if (ended_ || !error_.ok()) return false;
+    if (ended_) return false;
     while (pending_.size() >= kSmallPartBytes) {
       // Uploads holds one more copy.
       if (permit_ == nullptr && large_part_permit_.use_count() <= kMaxLargeParts) {
@@ -113,13 +113,8 @@ class Upload final : public std::enable_shared_from_this<Upload> {
 
   void OnPartEnded(const absl::Status& status) {
     --in_flight_;
-    // A part that exceeds a limit deletes the upload. The NotFound of another part may overtake its error.
-    if (!status.ok() && (error_.ok() || absl::IsNotFound(error_))) error_ = status;
-    if (error_.ok()) {
-      if (SendParts()) exchange_->ResumeBody();
-    } else if (!absl::IsNotFound(error_) || in_flight_ == 0) {
-      Fail(error_);
-    }
+    if (!status.ok()) return Fail(status);
+    if (SendParts()) exchange_->ResumeBody();
   }
 
   void Respond(const v1::TaskFile& file) {
@@ -162,7 +157,6 @@ class Upload final : public std::enable_shared_from_this<Upload> {
   int in_flight_ = 0;
   bool body_ended_ = false;
   bool ended_ = false;
-  absl::Status error_;
 };
 
 // Rejects a body that is not the file itself.

@@ -180,7 +180,10 @@ class WebConnection::Current final : public Exchange {
   }
   bool Append(const std::string& part, Stage next) {
     if (connection == nullptr || (stage != Stage::kHandled && stage != Stage::kStreaming)) return false;
-    if (!connection->Hold(out.size() + part.size())) {
+    if (stream_length != MHD_SIZE_UNKNOWN) {
+      // A download cannot refuse a part, so the API's budget bounds its memory instead of buffer_bytes_max.
+      connection->Allow(connection->port_.options.idle_time_max);
+    } else if (!connection->Hold(out.size() + part.size())) {
       connection->Cut();
       return false;
     }

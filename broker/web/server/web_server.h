@@ -32,7 +32,8 @@ struct WebServerOptions {
   // Of all large bodies that are on their way in or out; small ones always have room.
   size_t buffer_bytes_max = 128 << 20;
   // From a connection's begin to the head of its first request; from a head to the end of its body; and from the begin
-  // of an answer to the next head. For a streamed body, body_time_max limits each pause of the sender.
+  // of an answer to the next head. For a streamed body, body_time_max limits each pause of the sender. For a streamed
+  // answer with a length, idle_time_max limits each part.
   absl::Duration handshake_time_max = absl::Seconds(10);
   absl::Duration body_time_max = absl::Minutes(1);
   absl::Duration idle_time_max = absl::Minutes(5);

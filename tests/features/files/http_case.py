@@ -48,7 +48,8 @@ class HttpFileCase(TaskCase):
 
     def with_input(self, file: Json) -> str:
         """Enqueues a task, and returns the path of its file."""
-        return f"/tasks/{self.start({'type': 'h', 'files': [file]})}/files/{quote(file['name'], safe='')}"
+        task = self.start({"type": "h", "files": [file]})
+        return f"/tasks/{task}/files/{quote(file['name'], safe='')}?input=true"
 
     def fetch(self, path: str, **headers: str) -> Any:
         return self.b.http("GET", path, None, {name.replace("_", "-"): value for name, value in headers.items()})

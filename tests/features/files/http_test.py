@@ -97,7 +97,9 @@ class Uploads(HttpFileCase):
         for headers in {"Content-Encoding": "gzip"}, {"Content-Type": "multipart/form-data; boundary=x"}:
             self.assertEqual(self.post(b"x", headers).status, 415, headers)
         self.assertEqual(response_on(self.connect(head("Content-Length: 1", EXPECT, name="%FF")))[0], 400)
-        self.assertEqual(self.b.http("PUT", "/files?queue=q&name=a", b"x").status, 405)
+        put = self.connect(head("Content-Length: 1", EXPECT).replace(b"POST", b"PUT"))
+        self.assertEqual(put.recv(12), b"HTTP/1.1 405")
+        self.assertIn("files[0]", self.refused("invalid_argument", self.start, {"type": "h", "files": [None]}))
 
     def test_the_content_type_comes_from_the_header_or_the_name(self) -> None:
         self.with_clock()
@@ -132,7 +134,10 @@ class Permissions(HttpFileCase):
             self.assertEqual(self.b.http("GET", path, token=who).status, status, who)
 
         self.token = "worker"
-        lease = lease_of(self.call("Lease", queues=["q"], duration="1h")["deliveries"][0])
+        (delivery,) = self.call("Lease", queues=["q"], duration="1h")["deliveries"]
+        self.assertEqual([file["name"] for file in delivery["spec"]["files"]], ["a.bin"])
+        lease = lease_of(delivery)
+        path = path.removesuffix("?input=true")
         self.assertEqual(self.b.http("GET", f"{path}?fencingToken={lease['fencingToken']}", token="worker").body, b"in")
         self.assertEqual(self.post(b"out").status, 403)
         self.call("AttachFile", file=self.upload(DATA[: 2 * MIB], **lease), **lease)
@@ -182,6 +187,8 @@ class Downloads(HttpFileCase):
         self.assertEqual((outside.status, outside.headers["Content-Range"]), (416, f"bytes */{size}"))
         self.assertTrue(self.fetch(path, Range="bytes=0-0", If_Range='"other"').body == data)
         self.assertEqual(self.fetch(path, If_None_Match=tag).status, 304)
+        for required, status in (tag, 206), ("*", 206), ('"other"', 412):
+            self.assertEqual(self.fetch(path, Range="bytes=0-0", If_Match=required).status, status)
         headers = self.b.http("HEAD", path).headers
         self.assertEqual([headers[name] for name in ("Content-Length", "ETag")], [str(size), tag])
         self.assertEqual(self.b.http("DELETE", path).status, 405)
@@ -217,11 +224,12 @@ class Downloads(HttpFileCase):
             headers = self.fetch(self.with_input(file | {"contentType": content_type})).headers
             self.assertEqual((headers["Content-Type"], headers["Set-Cookie"]), ("application/octet-stream", None))
 
-    def test_an_output_hides_the_input_of_the_same_name(self) -> None:
+    def test_an_output_and_an_input_may_have_the_same_name(self) -> None:
         run = self.handler(files=[self.upload(b"in")], keepInput=True)
         path = f"/tasks/{run.id}/files/a.bin"
         run.call("AttachFile", file=self.upload(b"out", **lease_of(run.delivery)))
-        early = self.fetch(self.link(run.id, "a.bin"))
+        self.assertRegex(self.fetch(path).body, rb"not finished.*\?input=true")
+        early = self.fetch(f"{path}?input=true")
         self.assertEqual((early.body, early.headers["Cache-Control"]), (b"in", "no-store"))
         run.complete()
         self.assertEqual([self.fetch(path + query).body for query in ("", "?input=true")], [b"out", b"in"])
@@ -230,6 +238,15 @@ class Downloads(HttpFileCase):
         missing = self.fetch(f"{path}x")
         self.assertEqual(missing.status, 404)
         self.assertIn("a.bin", json.loads(missing.body)["message"])
+
+    def test_a_link_for_an_output_never_serves_the_input(self) -> None:
+        for outcome, status in ({"completed": {}}, 404), ({"failed": {"reject": True}}, 409):
+            run = self.handler(files=[self.upload(b"secret")], keepInput=True)
+            link = self.link(run.id, "a.bin")
+            self.assertEqual(self.fetch(link).status, 202)
+            run.end(outcome)
+            self.assertEqual(self.fetch(link).status, status)
+            self.assertEqual(self.fetch(self.link(run.id, "a.bin", input=True)).body, b"secret")
 
     def test_a_link_behaves_as_a_result_link(self) -> None:
         run = self.handler()

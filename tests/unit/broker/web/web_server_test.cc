@@ -79,6 +79,28 @@ TEST(WebServerTest, LargeBodiesShareTheirRoomAndSmallOnesAlwaysHaveSome) {
   EXPECT_THAT(WebClient(*server, PostOf("/large", kLarge)).ReadAll(), HasSubstr(" 200 "));
 }
 
+TEST(WebServerTest, ADownloadNeedsNoSharedRoom) {
+  constexpr size_t kLarge = 100'000;
+  const std::unique_ptr<WebServer> server = WebServer::Open({.buffer_bytes_max = 1}).value();
+  server->Serve([](const std::shared_ptr<Exchange>& exchange) {
+    exchange->SetStreamHead(200, kLarge);
+    exchange->WriteLast(std::string(kLarge, 'y'));
+  });
+  EXPECT_GT(WebClient(*server, PostOf("/", 1)).ReadAll().size(), kLarge);
+}
+
+TEST(WebServerTest, AStalledDownloadIsCutOff) {
+  constexpr size_t kMoreThanSocketsHold = 32 << 20;
+  std::promise<bool> written;
+  const std::unique_ptr<WebServer> server = WebServer::Open({.idle_time_max = absl::Milliseconds(20)}).value();
+  server->Serve([&written](const std::shared_ptr<Exchange>& exchange) {
+    exchange->SetStreamHead(200, kMoreThanSocketsHold + 1);
+    exchange->Write(std::string(kMoreThanSocketsHold, 'y'), [&written](bool ok) { written.set_value(ok); });
+  });
+  const WebClient client(*server, PostOf("/", 1));
+  EXPECT_FALSE(written.get_future().get());
+}
+
 TEST(WebServerTest, AStopCutsOffWhatIsNotAnsweredAndSaysSo) {
   std::promise<std::shared_ptr<Exchange>> held;
   bool gone = false;
