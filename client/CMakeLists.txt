@@ -12,6 +12,7 @@ penstock_library(penstock_client
           spool/installation.cc spool/spool.cc spool/writer.cc
   COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc
           grpc_deletion.cc lookup/keys.cc files/calls.cc files/in_memory.cc files/uploads.cc many/enqueue_all.cc many/wait_all.cc
+          outbox/uid_calls.cc
   DEPENDS penstock_task_spec penstock_grpc
   PRIVATE_DEPENDS penstock_api_json penstock_crypto)
 penstock_public(client

@@ -24,14 +24,15 @@ class AsyncFailures {
     BlockingScope& operator=(const BlockingScope&) = delete;
   };
 
-  // Wraps the callback of an enqueue. Call it before middleware, which may enqueue too.
+  // Wraps the callback of an enqueue. Call it before middleware, which may enqueue too. False: the caller blocks.
   template <class Callback>
-  void Watch(size_t tasks, Callback& done) {
-    if (std::exchange(blocking_, false)) return;
+  bool Watch(size_t tasks, Callback& done) {
+    if (std::exchange(blocking_, false)) return false;
     done = [this, caller = CurrentThread(), tasks, next = std::move(done)](auto result) {
       if (!result.ok()) Add(caller, tasks, result.status());
       next(std::move(result));
     };
+    return true;
   }
 
   // Returns the first error and the number of failed tasks. Covers the failures that no call has returned, and those of

@@ -53,12 +53,6 @@ absl::Status LookupUnsupported() { return absl::UnimplementedError("this client 
 
 absl::Status FilesUnsupported() { return absl::UnimplementedError("this client does not support files"); }
 
-// For a client without uids, which still accepts an ID as text.
-absl::StatusOr<TaskId> RequireId(const TaskRef& task) {
-  if (const std::optional<TaskId> id = task.id()) return *id;
-  return absl::UnimplementedError("this client cannot find a task by its outbox uid; use a TestBroker in tests");
-}
-
 absl::Status CacheUnsupported() {
   return absl::UnimplementedError("this client has no result cache; use a TestBroker in tests");
 }
@@ -76,6 +70,10 @@ std::future<absl::StatusOr<std::vector<EnqueueResult>>> Client::EnqueueManyFutur
 
 std::future<absl::StatusOr<TaskInfo>> Client::WaitFuture(TaskId id, absl::Duration timeout) {
   return FutureOf<TaskInfo>([&](WaitCallback done) { WaitAsync(id, timeout, std::move(done)); });
+}
+
+std::future<absl::StatusOr<TaskInfo>> Client::WaitFuture(const std::string& uid, absl::Duration timeout) {
+  return FutureOf<TaskInfo>([&](WaitCallback done) { WaitAsync(uid, timeout, std::move(done)); });
 }
 
 absl::StatusOr<EnqueueResult> Client::Enqueue(NewTask task) {
@@ -270,65 +268,6 @@ absl::StatusOr<std::vector<absl::StatusOr<TaskInfo>>> Client::WaitTasks(const st
     outcomes.push_back(std::move(outcome));
   }
   return outcomes;
-}
-
-absl::StatusOr<TaskInfo> Client::WaitTask(const std::string& uid, absl::Duration timeout) {
-  return WaitTaskByUid(uid, "", timeout);
-}
-
-absl::StatusOr<TaskInfo> Client::WaitTaskOfType(const std::string& uid, const std::string& type,
-                                                absl::Duration timeout) {
-  return WaitTaskByUid(uid, type, timeout);
-}
-
-void Client::WaitAsync(const std::string& uid, absl::Duration timeout, WaitCallback done) {
-  WaitAsyncByUid(uid, timeout, std::move(done));
-}
-
-std::future<absl::StatusOr<TaskInfo>> Client::WaitFuture(const std::string& uid, absl::Duration timeout) {
-  return FutureOf<TaskInfo>([&](WaitCallback done) { WaitAsyncByUid(uid, timeout, std::move(done)); });
-}
-
-std::shared_ptr<void> Client::Watch(const std::string& uid, WatchCallback changed) {
-  return WatchByUid(uid, std::move(changed));
-}
-
-absl::StatusOr<bool> Client::CancelTask(const std::string& uid, const std::string& reason) {
-  return CancelTaskByUid(uid, reason);
-}
-
-absl::StatusOr<TaskInfo> Client::GetTask(const std::string& uid, bool include_payload) {
-  return GetTaskByUid(uid, include_payload);
-}
-
-absl::StatusOr<TaskInfo> Client::WaitTaskByUid(const std::string& uid, const std::string& type,
-                                               absl::Duration timeout) {
-  ASSIGN_OR_RETURN(const TaskId id, RequireId(uid));
-  return WaitTaskOfType(id, type, timeout);
-}
-
-void Client::WaitAsyncByUid(const std::string& uid, absl::Duration timeout, WaitCallback done) {
-  const absl::StatusOr<TaskId> id = RequireId(uid);
-  if (id.ok()) return WaitAsync(*id, timeout, std::move(done));
-  const CallbackScope scope;
-  done(id.status());
-}
-
-std::shared_ptr<void> Client::WatchByUid(const std::string& uid, WatchCallback changed) {
-  const absl::StatusOr<TaskId> id = RequireId(uid);
-  if (id.ok()) return Watch(*id, std::move(changed));
-  changed(id.status());
-  return nullptr;
-}
-
-absl::StatusOr<bool> Client::CancelTaskByUid(const std::string& uid, const std::string& reason) {
-  ASSIGN_OR_RETURN(const TaskId id, RequireId(uid));
-  return CancelTask(id, reason);
-}
-
-absl::StatusOr<TaskInfo> Client::GetTaskByUid(const std::string& uid, bool include_payload) {
-  ASSIGN_OR_RETURN(const TaskId id, RequireId(uid));
-  return GetTask(id, include_payload);
 }
 
 absl::StatusOr<std::string> Client::ResultOf(absl::StatusOr<TaskInfo> task) {

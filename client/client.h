@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_CLIENT_CLIENT_H_
 #define PENSTOCK_CLIENT_CLIENT_H_
 
+#include <concepts>
 #include <cstdint>
 #include <functional>
 #include <future>
@@ -54,6 +55,15 @@ std::vector<NewTask> ToNewTasks(std::vector<TypedTask<Response>> tasks) {
 
 template <class T>
 concept SignalValue = !std::is_convertible_v<T, StepValue>;
+
+template <class T>
+absl::StatusOr<StepValue> EncodeSignal(const T& value) {
+  if constexpr (SignalValue<T>) {
+    return penstock::EncodeValue<std::conditional_t<NeedsEncoding<const T>, T, std::string>>(value);
+  } else {
+    return StepValue(value);
+  }
+}
 
 }  // namespace internal
 
@@ -112,7 +122,8 @@ class Client {
   // The same, telling duplicates.
   absl::StatusOr<EnqueueResult> Enqueue(NewTask task);
   // Returns as soon as the task is on its way. Blocks while ClientOptions::in_flight_bytes are on their way already, at
-  // most until the call's deadline; inside a callback never. With files to upload, it blocks as Enqueue does.
+  // most until the call's deadline; inside a callback never. InvalidArgument: a file is not uploaded yet; see
+  // UploadFile.
   virtual void EnqueueAsync(NewTask task, EnqueueCallback done) = 0;
   std::future<absl::StatusOr<EnqueueResult>> EnqueueFuture(NewTask task);
   // All or none, at most 10,000 tasks; see EnqueueAll for more. An empty list is a no-op. The first task's timeout
@@ -238,8 +249,7 @@ class Client {
   template <internal::SignalValue T>
   absl::StatusOr<TaskId> SignalTask(const SignalTarget& target, const std::string& name, const T& value,
                                     const std::string& request_id = "") {
-    using Value = std::conditional_t<internal::NeedsEncoding<const T>, T, std::string>;
-    absl::StatusOr<StepValue> encoded = penstock::EncodeValue<Value>(value);
+    absl::StatusOr<StepValue> encoded = internal::EncodeSignal(value);
     if (!encoded.ok()) return encoded.status();
     return SignalTask(target, name, *std::move(encoded), request_id);
   }
@@ -333,7 +343,7 @@ class Client {
   // Unimplemented: this client does not support files.
   //
   // Passes a task's file to `sink`, without waiting for the task. NotFound: no such task or file. FailedPrecondition:
-  // the task is unfinished, and has no such input. DataLoss: what `sink` has received does not match the checksum.
+  // the task is unfinished, so it has no outputs. DataLoss: what `sink` has received does not match the checksum.
   virtual absl::Status Download(const TaskRef& task, const std::string& name, const FileSink& sink,
                                 FileOptions options = {});
   // Download to a path, which is replaced only by a complete and verified file.
@@ -342,6 +352,17 @@ class Client {
   // A signed URL that downloads the file. The lifetime and errors are those of ResultLink.
   virtual absl::StatusOr<std::string> FileLink(const TaskRef& task, const std::string& name,
                                                absl::Duration lifetime = absl::Hours(24), FileOptions options = {});
+  // The same calls for a File of the task, such as one in its result. A link selects it only by its name.
+  absl::Status Download(const TaskRef& task, const File& file, const FileSink& sink) {
+    return Download(task, file.name, sink, {.file_id = file.file_id});
+  }
+  absl::Status DownloadTo(const TaskRef& task, const File& file, const std::string& path) {
+    return DownloadTo(task, file.name, path, {.file_id = file.file_id});
+  }
+  absl::StatusOr<std::string> FileLink(const TaskRef& task, const File& file, absl::Duration lifetime = absl::Hours(24),
+                                       FileOptions options = {}) {
+    return FileLink(task, file.name, lifetime, std::move(options));
+  }
   // Uploads a file for tasks of this queue, which EnqueueOptions::files does by itself. The broker deletes the file
   // unless a task gets it within `keep_for` (1 s to 7 days).
   virtual absl::StatusOr<File> UploadFile(const std::string& queue, const std::string& name, const FileSource& source,
@@ -363,9 +384,9 @@ class Client {
   template <class Result, class Range = std::vector<TaskRef>>
   absl::StatusOr<std::vector<internal::StatusOrVoid<Result>>> WaitAll(const Range& tasks, absl::Duration timeout);
 
-  // Calls that take the uid of an outbox row (client/outbox/enqueue.h). Until the relay has enqueued the row, waits and
-  // watches show a scheduled task with an empty `id`, a cancellation is stored for it, and GetTask returns NotFound.
-  // Afterwards, use TaskInfo::id with any other call. FailedPrecondition: the relay has rejected the row.
+  // The same calls for the uid of an outbox row (client/outbox/enqueue.h). Until the relay has enqueued the row, waits
+  // and watches show a scheduled task with an empty `id`, a stream waits, a cancellation is stored for the row, and the
+  // other calls wait for up to 5 s before they return NotFound. FailedPrecondition: the relay has rejected the row.
   template <class Result>
   absl::StatusOr<Result> Wait(const std::string& uid, absl::Duration timeout);
   absl::StatusOr<TaskInfo> WaitTask(const std::string& uid, absl::Duration timeout);
@@ -374,20 +395,48 @@ class Client {
   std::future<absl::StatusOr<TaskInfo>> WaitFuture(const std::string& uid, absl::Duration timeout);
   std::shared_ptr<void> Watch(const std::string& uid, WatchCallback changed);
   absl::StatusOr<bool> CancelTask(const std::string& uid, const std::string& reason = "");
+  absl::StatusOr<bool> ForceCancelTask(const std::string& uid, const std::string& reason = "");
+  absl::Status Stream(const std::string& uid, const TaskStreamCallback& visit, const TaskStreamOptions& options = {});
   absl::StatusOr<TaskInfo> GetTask(const std::string& uid, bool include_payload = false);
+  absl::StatusOr<TaskLog> ListTaskLogLines(const std::string& uid, uint64_t after_position = 0);
+  absl::StatusOr<TaskExplanation> ExplainTask(const std::string& uid);
+  absl::Status RetryTask(const std::string& uid);
+  absl::StatusOr<TaskId> RerunTask(const std::string& uid);
+  absl::StatusOr<ChangedTask> UpdateTask(const std::string& uid, const TaskChange& change);
+  absl::Status DeleteTask(const std::string& uid);
+  absl::StatusOr<DeleteTaskResult> DeleteTaskById(const std::string& uid, const DeleteTaskOptions& options = {});
+  absl::StatusOr<std::string> ResultLink(const std::string& uid, absl::Duration lifetime);
+  absl::StatusOr<std::string> StreamLink(const std::string& uid, absl::Duration lifetime);
+  absl::StatusOr<WorkflowInfo> GetWorkflow(const std::string& uid);
+  absl::StatusOr<WorkflowInfo> GetWorkflowWithValues(const std::string& uid, const std::string& step = "");
+  absl::Status RetryWorkflow(const std::string& uid, const std::string& from_step = "");
+  // Uid is deduced, so that {"queue", "key"} is not taken for the bounds of a string.
+  template <std::convertible_to<std::string> Uid, class T = StepValue>
+  absl::StatusOr<TaskId> SignalTask(const Uid& uid, const std::string& name, const T& value = {},
+                                    const std::string& request_id = "") {
+    absl::StatusOr<StepValue> encoded = internal::EncodeSignal(value);
+    if (!encoded.ok()) return encoded.status();
+    return SignalTaskByUid(uid, name, *std::move(encoded), request_id);
+  }
 
   // Converts the outcome of WaitTask or WaitAsync to that of Wait.
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);
 
  protected:
-  // These implement the overloads above. They have their own names, so that a subclass does not hide any of them.
+  // These implement the overloads above. They have their own names, so that a subclass does not hide any of them. The
+  // other overloads for a uid find its task with GetTaskByUid, because their permissions include that of GetTask.
   virtual EnqueueAllResult EnqueueGenerated(const TaskGenerator& next);
   virtual absl::StatusOr<TaskInfo> WaitTaskByUid(const std::string& uid, const std::string& type,
                                                  absl::Duration timeout);
   virtual void WaitAsyncByUid(const std::string& uid, absl::Duration timeout, WaitCallback done);
   virtual std::shared_ptr<void> WatchByUid(const std::string& uid, WatchCallback changed);
-  virtual absl::StatusOr<bool> CancelTaskByUid(const std::string& uid, const std::string& reason);
+  virtual absl::StatusOr<bool> CancelTaskByUid(const std::string& uid, const std::string& reason, bool force);
   virtual absl::StatusOr<TaskInfo> GetTaskByUid(const std::string& uid, bool include_payload);
+  virtual absl::Status StreamByUid(const std::string& uid, const TaskStreamCallback& visit,
+                                   const TaskStreamOptions& options);
+  virtual absl::StatusOr<TaskId> RerunTaskByUid(const std::string& uid);
+  virtual absl::StatusOr<TaskId> SignalTaskByUid(const std::string& uid, const std::string& name, StepValue value,
+                                                 const std::string& request_id);
 };
 
 namespace internal {

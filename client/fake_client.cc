@@ -22,6 +22,15 @@ absl::Time RunTimeOf(const EnqueueOptions& options) {
   return options.run_time.value_or(WallNow() + std::max(options.delay, absl::ZeroDuration()));
 }
 
+// An input whose handle is in the result becomes an output, unless its name is taken.
+void AddReturnedFiles(const std::vector<File>& inputs, const std::string& result, std::vector<File>* outputs) {
+  for (const File& file : inputs) {
+    const auto place = std::ranges::lower_bound(*outputs, file.name, {}, &File::name);
+    const bool taken = place != outputs->end() && place->name == file.name;
+    if (!taken && result.find(file.file_id) != std::string::npos) outputs->insert(place, file);
+  }
+}
+
 // A filter that names nothing means all.
 bool IsOrAny(const std::string& wanted, const std::string& value) { return wanted.empty() || wanted == value; }
 bool IsOrAny(const std::vector<TaskState>& wanted, TaskState state) {
@@ -113,7 +122,10 @@ absl::StatusOr<std::vector<EnqueueResult>> FakeClient::Add(std::vector<NewTask> 
   return results;
 }
 
-absl::StatusOr<std::vector<EnqueueResult>> FakeClient::UploadAndAdd(std::vector<NewTask> tasks) {
+absl::StatusOr<std::vector<EnqueueResult>> FakeClient::UploadAndAdd(std::vector<NewTask> tasks, bool asynchronous) {
+  if (asynchronous && std::any_of(tasks.begin(), tasks.end(), file_transfer::NeedsUpload)) {
+    return file_transfer::AsyncUploadError();
+  }
   file_transfer::Uploads uploads(*this);
   RETURN_IF_ERROR(uploads.Add(tasks));
   return Add(std::move(tasks));
@@ -157,18 +169,18 @@ EnqueueResult FakeClient::AddLocked(NewTask task) {
 }
 
 void FakeClient::EnqueueAsync(NewTask task, EnqueueCallback done) {
-  failures_.Watch(1, done);
+  const bool asynchronous = failures_.Watch(1, done);
   const absl::Status applied = enqueue_chain::Apply(middleware_, task);
-  const auto results = applied.ok() ? UploadAndAdd({std::move(task)}) : applied;
+  const auto results = applied.ok() ? UploadAndAdd({std::move(task)}, asynchronous) : applied;
   CallbackScope scope;
   if (!results.ok()) return done(results.status());
   done(results->front());
 }
 
 void FakeClient::EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) {
-  failures_.Watch(tasks.size(), done);
+  const bool asynchronous = failures_.Watch(tasks.size(), done);
   const absl::Status applied = enqueue_chain::ApplyToAll(middleware_, tasks);
-  auto results = applied.ok() ? UploadAndAdd(std::move(tasks)) : applied;
+  auto results = applied.ok() ? UploadAndAdd(std::move(tasks), asynchronous) : applied;
   CallbackScope scope;
   done(std::move(results));
 }
@@ -202,6 +214,7 @@ absl::Status FakeClient::End(TaskId id, TaskState state, std::string text) {
     }
     Known& known = tasks_[id];
     TaskInfo& info = known.info;
+    if (state == TaskState::kCompleted) AddReturnedFiles(known.Tell().input_files, text, &info.files);
     info.state = state;
     info.end_time = WallNow();
     if (state != TaskState::kCompleted) info.files.clear();

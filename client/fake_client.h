@@ -28,7 +28,16 @@ namespace penstock {
 class FakeClient : public Client {
  public:
   using Client::CancelTask;
+  using Client::DeleteTask;
+  using Client::DeleteTaskById;
+  using Client::Download;
+  using Client::ExplainTask;
   using Client::GetTask;
+  using Client::ListTaskLogLines;
+  using Client::RerunTask;
+  using Client::RetryTask;
+  using Client::Stream;
+  using Client::UpdateTask;
   using Client::WaitAsync;
   using Client::WaitTask;
   using Client::Watch;
@@ -66,7 +75,8 @@ class FakeClient : public Client {
   // Visits the items of AddOutput, and waits until the test ends the task. There are no restart markers.
   absl::Status Stream(TaskId id, const TaskStreamCallback& visit, const TaskStreamOptions& options = {}) override;
   void AddOutput(TaskId id, std::string json, std::string step = "");
-  // Files are kept in memory, with the broker's default size limit. Enqueued() shows each source as a File.
+  // Files are kept in memory, with the broker's default size limit. Enqueued() shows each source as a File. The
+  // default content type is application/octet-stream for any name.
   absl::StatusOr<File> UploadFile(const std::string& queue, const std::string& name, const FileSource& source,
                                   absl::Duration keep_for = absl::Hours(1)) override;
   absl::Status AbortUpload(const std::string& queue, const File& file) override;
@@ -124,7 +134,7 @@ class FakeClient : public Client {
   };
 
   EnqueueAllResult EnqueueGenerated(const TaskGenerator& next) override;
-  absl::StatusOr<std::vector<EnqueueResult>> UploadAndAdd(std::vector<NewTask> tasks);
+  absl::StatusOr<std::vector<EnqueueResult>> UploadAndAdd(std::vector<NewTask> tasks, bool asynchronous);
   absl::StatusOr<std::vector<EnqueueResult>> Add(std::vector<NewTask> tasks);
   EnqueueResult AddLocked(NewTask task) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   absl::StatusOr<TaskInfo> InfoLocked(TaskId id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);

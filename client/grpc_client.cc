@@ -97,9 +97,12 @@ class GrpcClient : public Client {
 
   void EnqueueAsync(NewTask task, EnqueueCallback done) override {
     const bool blocking = BlockingCall::Consume(this);
-    failures_->Watch(1, done);
+    const bool asynchronous = failures_->Watch(1, done);
     if (absl::Status status = ApplyMiddleware(task); !status.ok()) return CallBack(done, std::move(status));
-    if (file_transfer::NeedsUpload(task)) return CallBack(done, UploadAndEnqueue(std::move(task)));
+    if (file_transfer::NeedsUpload(task)) {
+      if (asynchronous) return CallBack(done, file_transfer::AsyncUploadError());
+      return CallBack(done, UploadAndEnqueue(std::move(task)));
+    }
     Send(std::move(task), blocking, std::move(done));
   }
 
@@ -120,7 +123,7 @@ class GrpcClient : public Client {
 
   void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) override {
     const bool blocking = BlockingCall::Consume(this);
-    failures_->Watch(tasks.size(), done);
+    const bool asynchronous = failures_->Watch(tasks.size(), done);
     if (tasks.empty()) return CallBack(done, std::vector<EnqueueResult>());
     if (tasks.size() > 10'000) {
       return CallBack(done, InvalidField("tasks", "must be at most 10,000; use EnqueueAll, which splits the tasks"));
@@ -129,6 +132,7 @@ class GrpcClient : public Client {
       return CallBack(done, std::move(status));
     }
     if (std::any_of(tasks.begin(), tasks.end(), file_transfer::NeedsUpload)) {
+      if (asynchronous) return CallBack(done, file_transfer::AsyncUploadError());
       return CallBack(done, UploadAndEnqueueMany(std::move(tasks)));
     }
     SendMany(std::move(tasks), blocking, std::move(done));
@@ -198,8 +202,13 @@ class GrpcClient : public Client {
     waits_->Add(uid, ElapsedNow() + timeout, std::move(done));
   }
 
-  absl::StatusOr<bool> CancelTaskByUid(const std::string& uid, const std::string& reason) override {
-    ASSIGN_OR_RETURN(const auto response, Cancel(uid, reason));
+  absl::StatusOr<bool> CancelTaskByUid(const std::string& uid, const std::string& reason, bool force) override {
+    v1::CancelTaskRequest request;
+    request.set_task_id(uid);
+    request.set_reason(reason);
+    request.set_force(force);
+    request.set_request_id(RandomHexId());  // a second cancellation would end a pull lease
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CancelTask, request));
     return response.state() == v1::TASK_STATE_CANCELLED;
   }
 
@@ -248,13 +257,11 @@ class GrpcClient : public Client {
   }
 
   absl::StatusOr<bool> CancelTask(TaskId id, const std::string& reason) override {
-    ASSIGN_OR_RETURN(const auto response, Cancel(id, reason));
-    return response.state() == v1::TASK_STATE_CANCELLED;
+    return CancelTaskByUid(id.ToString(), reason, /*force=*/false);
   }
 
   absl::StatusOr<bool> ForceCancelTask(TaskId id, const std::string& reason) override {
-    ASSIGN_OR_RETURN(const auto response, Cancel(id, reason, /*force=*/true));
-    return response.state() == v1::TASK_STATE_CANCELLED;
+    return CancelTaskByUid(id.ToString(), reason, /*force=*/true);
   }
 
   absl::StatusOr<bool> CancelTaskByKey(const std::string& queue, const std::string& unique_key,
@@ -279,7 +286,12 @@ class GrpcClient : public Client {
   }
 
   absl::Status Stream(TaskId id, const TaskStreamCallback& visit, const TaskStreamOptions& options) override {
-    return StreamTaskOutput(options_, RouteForStream(), id, visit, options);
+    return StreamByUid(id.ToString(), visit, options);
+  }
+
+  absl::Status StreamByUid(const std::string& uid, const TaskStreamCallback& visit,
+                           const TaskStreamOptions& options) override {
+    return StreamTaskOutput(options_, RouteForStream(), uid, visit, options);
   }
 
   absl::StatusOr<std::string> StreamLink(TaskId id, absl::Duration lifetime) override {
@@ -290,9 +302,11 @@ class GrpcClient : public Client {
     return response.url();
   }
 
-  absl::StatusOr<TaskId> RerunTask(TaskId id) override {
+  absl::StatusOr<TaskId> RerunTask(TaskId id) override { return RerunTaskByUid(id.ToString()); }
+
+  absl::StatusOr<TaskId> RerunTaskByUid(const std::string& uid) override {
     v1::RerunTaskRequest request;
-    request.set_task_id(id.ToString());
+    request.set_task_id(uid);
     request.set_request_id(RandomHexId());
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::RerunTask, request));
     const std::optional<TaskId> made = TaskId::Parse(response.task_id());
@@ -372,7 +386,15 @@ class GrpcClient : public Client {
 
   absl::StatusOr<TaskId> SignalTask(const SignalTarget& target, const std::string& name, StepValue value,
                                     const std::string& request_id) override {
-    return grpc_workflows::Signal(calls_, target, name, std::move(value), request_id);
+    if (const TaskId* const id = std::get_if<TaskId>(&target)) {
+      return SignalTaskByUid(id->ToString(), name, std::move(value), request_id);
+    }
+    return grpc_workflows::Signal(calls_, std::get<UniqueKeyHolder>(target), name, std::move(value), request_id);
+  }
+
+  absl::StatusOr<TaskId> SignalTaskByUid(const std::string& uid, const std::string& name, StepValue value,
+                                         const std::string& request_id) override {
+    return grpc_workflows::Signal(calls_, uid, name, std::move(value), request_id);
   }
 
   absl::StatusOr<WorkflowInfo> GetWorkflow(TaskId id) override { return grpc_workflows::Get(calls_, id); }
@@ -388,7 +410,7 @@ class GrpcClient : public Client {
   absl::StatusOr<std::optional<EnqueueResult>> EnqueueOrSpool(NewTask task) override {
     if (spool_ == nullptr) return SpoolDisabled();
     RETURN_IF_ERROR(ApplyMiddleware(task));
-    if (!task.options.files.empty()) {  // its uploads could expire in the spool
+    if (file_transfer::HasFiles(task)) {  // its uploads could expire in the spool
       ASSIGN_OR_RETURN(EnqueueResult enqueued, UploadAndEnqueue(std::move(task)));
       return std::make_optional(std::move(enqueued));
     }
@@ -495,15 +517,6 @@ class GrpcClient : public Client {
 
   absl::Status AwaitSpool(const std::string& key, absl::Duration deadline) {
     return spool_ == nullptr || key.empty() ? absl::OkStatus() : spool_->AwaitOwnFiles(deadline);
-  }
-
-  absl::StatusOr<v1::CancelTaskResponse> Cancel(const TaskRef& task, const std::string& reason, bool force = false) {
-    v1::CancelTaskRequest request;
-    request.set_task_id(task.ToString());
-    request.set_reason(reason);
-    request.set_force(force);
-    request.set_request_id(RandomHexId());  // a second cancellation would end a pull lease
-    return calls_.Ask(&Stub::CancelTask, request);
   }
 
   absl::StatusOr<TaskId> FindWithin(const UniqueKeyHolder& key, absl::Duration timeout) {

@@ -36,8 +36,8 @@ bool IgnoresValues(const v1::GetWorkflowResponse& response, const std::string& r
 
 }  // namespace
 
-absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, const std::string& name, StepValue value,
-                              const std::string& request_id) {
+absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const std::variant<std::string, UniqueKeyHolder>& target,
+                              const std::string& name, StepValue value, const std::string& request_id) {
   RETURN_IF_ERROR(RequireUtf8("name", name));
   RETURN_IF_ERROR(RequireUtf8("value.content_type", value.content_type));
   RETURN_IF_ERROR(RequireUtf8("request_id", request_id));
@@ -47,7 +47,7 @@ absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, cons
     RETURN_IF_ERROR(RequireUtf8("unique_key", holder->unique_key));
     RETURN_IF_ERROR(key_lookup::SetKey(*holder, &request));
   } else {
-    request.set_task_id(std::get<TaskId>(target).ToString());
+    request.set_task_id(std::get<std::string>(target));
   }
   request.set_name(name);
   request.mutable_value()->set_data(std::move(value.data));

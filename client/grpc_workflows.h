@@ -9,8 +9,9 @@
 
 namespace penstock::grpc_workflows {
 
-absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, const std::string& name, StepValue value,
-                              const std::string& request_id);
+// A string is a task's ID or uid.
+absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const std::variant<std::string, UniqueKeyHolder>& target,
+                              const std::string& name, StepValue value, const std::string& request_id);
 absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id);
 absl::StatusOr<WorkflowInfo> GetWithValues(GrpcCalls& calls, TaskId id, const std::string& step);
 absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step);

@@ -1,7 +1,6 @@
 #ifndef PENSTOCK_CLIENT_TASK_REF_H_
 #define PENSTOCK_CLIENT_TASK_REF_H_
 
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -21,8 +20,6 @@ class TaskRef {
   // NOLINTEND(google-explicit-constructor)
 
   const std::string& ToString() const { return text_; }
-  // Absent for a uid.
-  std::optional<TaskId> id() const { return TaskId::Parse(text_); }
 
  private:
   std::string text_;

@@ -259,11 +259,11 @@ std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Ro
   return StartStream(stream);
 }
 
-absl::Status StreamTaskOutput(const ClientOptions& options, std::shared_ptr<Route> route, TaskId id,
+absl::Status StreamTaskOutput(const ClientOptions& options, std::shared_ptr<Route> route, const TaskRef& task,
                               const TaskStreamCallback& visit, const TaskStreamOptions& stream_options) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
   TaskOutputStream stream(options, std::move(route));
-  stream.request.set_task_id(id.ToString());
+  stream.request.set_task_id(task.ToString());
   stream.request.set_after_position(stream_options.after);
   stream.request.set_stored_only(stream_options.stored_only);
   stream.visit = &visit;

@@ -18,7 +18,7 @@ std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_p
                                      SubscribeCallback told);
 
 // Client::Stream.
-absl::Status StreamTaskOutput(const ClientOptions& options, std::shared_ptr<Route> route, TaskId id,
+absl::Status StreamTaskOutput(const ClientOptions& options, std::shared_ptr<Route> route, const TaskRef& task,
                               const TaskStreamCallback& visit, const TaskStreamOptions& stream_options);
 
 }  // namespace penstock

@@ -462,6 +462,11 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
     {
       MutexLock lock(runs[i]->mu);
       runs[i]->ended = true;
+      if (runs[i]->attaching > 0 && outcomes[i].kind() == Outcome::Kind::kDone) {
+        outcomes[i] =
+            Outcome::Retry({"files", "the handler returned during a call of Attach; join its thread first", ""});
+      }
+      while (runs[i]->attaching > 0) runs[i]->changed.Wait(runs[i]->mu);  // those calls use the task
       if (runs[i]->output != nullptr || runs[i]->costs != nullptr) FlushRun(*runs[i], &outcomes[i]);
       const bool shutdown = runs[i]->reason == CancelReason::kShutdown;
       if (runs[i]->interrupted || (shutdown && outcomes[i].kind() == Outcome::Kind::kCancelled)) {

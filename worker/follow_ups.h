@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_FOLLOW_UPS_H_
 #define PENSTOCK_WORKER_FOLLOW_UPS_H_
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <memory>
@@ -59,7 +60,15 @@ struct FollowUps {
       const auto identity = [](const v1::TaskSpec& spec) {
         return std::tie(spec.queue(), spec.type(), spec.payload(), spec.key(), spec.group(), spec.unique_key().key());
       };
-      if (identity(task) == identity(tasks[repeated++])) return absl::OkStatus();
+      // A repeated upload has another ID.
+      const auto same_file = [](const v1::TaskFile& a, const v1::TaskFile& b) {
+        return a.name() == b.name() && a.sha256() == b.sha256();
+      };
+      const v1::TaskSpec& stored = tasks[repeated++];
+      if (identity(task) == identity(stored) && std::equal(task.files().begin(), task.files().end(),
+                                                           stored.files().begin(), stored.files().end(), same_file)) {
+        return absl::OkStatus();
+      }
       EndRepeats();
     }
     if (tasks.size() >= kFollowUpsMax) {

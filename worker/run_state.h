@@ -25,6 +25,7 @@ struct TaskContext::Shared {
   std::atomic<bool> returned = false;            // the handler has, but the run may still be flushing
   bool interrupted ABSL_GUARDED_BY(mu) = false;  // a shutdown asked the handler to stop before it returned
   bool ended ABSL_GUARDED_BY(mu) = false;
+  int attaching ABSL_GUARDED_BY(mu) = 0;  // calls of Attach under way
   // These are created on first use.
   std::optional<std::stop_source> stop ABSL_GUARDED_BY(mu);
   std::shared_ptr<FollowUps> follow_ups ABSL_GUARDED_BY(mu);
@@ -49,6 +50,10 @@ inline worker_output::Writer* OutputWriterOf(TaskContext::Shared& run) {
   MutexLock lock(run.mu);
   return run.output.get();
 }
+
+// Waits until the broker has stored the run's latest checkpoint, if there is one.
+absl::Status FlushCheckpoint(const std::shared_ptr<TaskContext::Shared>& run, const TaskDelivery& task,
+                             TaskContext::Sink& sink);
 
 // Runs the handler's stop callbacks.
 void CancelRun(TaskContext::Shared* run, CancelReason reason);

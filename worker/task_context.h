@@ -206,8 +206,8 @@ class TaskContext {
   // The task's input files; see docs/guides/files.md. Transfers continue through outages of the broker. Once the run is
   // cancelled, only small files still get through, and others return the error of Check.
   const std::vector<File>& files() const { return task_.files; }
-  // Passes a file to `sink`: an input, a file that this task has attached, or an output of one of its children.
-  // NotFound: it is none of these. DataLoss: what `sink` has received does not match the checksum.
+  // Passes a file to `sink`: an input, or any other file that still exists.
+  // NotFound: it does not. DataLoss: what `sink` has received does not match the checksum.
   [[nodiscard]] absl::Status Download(const File& file, const FileSink& sink);
   // Download to a path, which is replaced only by a complete and verified file.
   [[nodiscard]] absl::Status DownloadTo(const File& file, const std::string& path);

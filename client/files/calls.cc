@@ -39,6 +39,7 @@ absl::Status Calls::DownloadFile(const TaskRef& task, const std::string& name, c
   request.set_task_id(task.ToString());
   request.set_name(name);
   request.set_input(options.input);
+  request.set_file_id(options.file_id);
   return Download(*this, std::move(request), sink);
 }
 

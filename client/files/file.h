@@ -3,6 +3,7 @@
 
 // The input and output files of tasks; see docs/guides/files.md.
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -52,6 +53,12 @@ class FileSource {
  public:
   // Fills up to `size` bytes of the buffer, and returns their number. 0 ends the file.
   using ReadFunction = std::function<absl::StatusOr<size_t>(char* buffer, size_t size)>;
+  // What the copies of a Reader source share.
+  struct Stream {
+    ReadFunction read;
+    uint64_t expected_size = 0;
+    mutable std::atomic<bool> used = false;
+  };
 
   // An empty file.
   FileSource() = default;
@@ -61,9 +68,13 @@ class FileSource {
   static FileSource Bytes(std::string bytes) {
     return FileSource(Content(std::make_shared<const std::string>(std::move(bytes))));
   }
-  // `read` is called on the thread that uploads. It is read once, so use such a source for only one task.
-  static FileSource Reader(ReadFunction read) {
-    return FileSource(Content(std::make_shared<const ReadFunction>(std::move(read))));
+  // `read` is called on the thread that uploads. Such a source can be uploaded only once. With `expected_size`, a file
+  // that cannot fit is rejected at once.
+  static FileSource Reader(ReadFunction read, uint64_t expected_size = 0) {
+    const auto stream = std::make_shared<Stream>();
+    stream->read = std::move(read);
+    stream->expected_size = expected_size;
+    return FileSource(Content(std::shared_ptr<const Stream>(stream)));
   }
 
   // Default: that of the File, or else by the extension of the file's name.
@@ -77,13 +88,12 @@ class FileSource {
   const File* file() const { return std::get_if<File>(&content_); }
   const std::string* path() const { return std::get_if<std::string>(&content_); }
   const std::string* bytes() const { return Get<std::string>(); }
-  const ReadFunction* reader() const { return Get<ReadFunction>(); }
+  const Stream* reader() const { return Get<Stream>(); }
   // As set by WithContentType.
   const std::string& content_type() const { return content_type_; }
 
  private:
-  using Content =
-      std::variant<std::shared_ptr<const std::string>, std::shared_ptr<const ReadFunction>, std::string, File>;
+  using Content = std::variant<std::shared_ptr<const std::string>, std::shared_ptr<const Stream>, std::string, File>;
 
   explicit FileSource(Content content) : content_(std::move(content)) {}
 
@@ -100,9 +110,10 @@ class FileSource {
 // Receives a file's content in order, on the thread that downloads. An error ends the download and is returned.
 using FileSink = std::function<absl::Status(std::string_view)>;
 
-// Selects among a task's files. By default, a name means the output, or else the input.
+// Selects among a task's files. By default, a name means an output.
 struct FileOptions {
-  bool input = false;  // ignore outputs
+  bool input = false;        // the name means an input
+  std::string file_id = {};  // for a download: the input or output with this ID
 };
 
 }  // namespace penstock

@@ -25,16 +25,23 @@ absl::StatusOr<std::string> ReadWholeSource(const FileSource& source) {
   RETURN_IF_ERROR(reader.Open());
   std::string content;
   while (std::max<uint64_t>(content.size(), reader.size_hint()) <= kFileBytesMax) {
-    ASSIGN_OR_RETURN(const std::string piece, reader.Read(kPieceBytes));
+    std::string piece;
+    RETURN_IF_ERROR(reader.Read(kPieceBytes, &piece));
     content += piece;
     if (piece.size() < kPieceBytes && content.size() <= kFileBytesMax) return content;
   }
-  return FieldOverLimit("data", "the file must be at most 256 MiB (limits.file)", "limits.file");
+  return FieldOverLimit("file", "the file must be at most 256 MiB (limits.file)", "limits.file");
 }
 
-const File* FindByName(const std::vector<File>& files, const std::string& name) {
-  const auto found = std::find_if(files.begin(), files.end(), [&name](const File& file) { return file.name == name; });
-  return found == files.end() ? nullptr : &*found;
+const File* FindFile(const TaskInfo& task, const std::string& name, const FileOptions& options) {
+  for (const bool input : {false, true}) {
+    for (const File& file : input ? task.input_files : task.files) {
+      if (options.file_id.empty() ? file.name == name && input == options.input : file.file_id == options.file_id) {
+        return &file;
+      }
+    }
+  }
+  return nullptr;
 }
 
 }  // namespace
@@ -86,12 +93,12 @@ absl::StatusOr<File> FakeClient::Attach(TaskId id, const std::string& name, cons
 absl::Status FakeClient::Download(const TaskRef& task, const std::string& name, const FileSink& sink,
                                   FileOptions options) {
   ASSIGN_OR_RETURN(const TaskInfo info, GetTask(task.ToString()));
-  const File* file = options.input ? nullptr : file_transfer::FindByName(info.files, name);
-  if (file == nullptr) file = file_transfer::FindByName(info.input_files, name);
+  const File* const file = file_transfer::FindFile(info, name, options);
   if (file == nullptr) {
-    const std::string missing = "task " + task.ToString() + " has no file " + name;
-    return info.finished() || options.input ? absl::NotFoundError(missing)
-                                            : absl::FailedPreconditionError(missing + ", and is not finished yet");
+    if (options.input) return absl::NotFoundError("task " + task.ToString() + " has no input file " + name);
+    return {info.finished() ? absl::StatusCode::kNotFound : absl::StatusCode::kFailedPrecondition,
+            "task " + task.ToString() + " is " + ToString(info.state) + ", and has no output file " + name +
+                "; set FileOptions::input for an input"};
   }
   std::shared_ptr<const std::string> content;
   {

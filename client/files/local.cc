@@ -6,7 +6,9 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <filesystem>
 #include <string_view>
+#include <system_error>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -43,7 +45,8 @@ absl::Status WriteAndClose(int fd, const std::string& path, absl::FunctionRef<ab
 }  // namespace
 
 absl::Status CheckReadable(const FileSource& source) {
-  if (source.reader() != nullptr && !*source.reader()) return absl::InvalidArgumentError("the file's reader is empty");
+  if (source.reader() != nullptr && !source.reader()->read)
+    return absl::InvalidArgumentError("the file's reader is empty");
   const std::string* const path = source.path();
   if (path == nullptr) return absl::OkStatus();
   struct stat info = {};
@@ -60,33 +63,53 @@ SourceReader::~SourceReader() {
 absl::Status SourceReader::Open() {
   RETURN_IF_ERROR(CheckReadable(source_));
   if (const std::string* const bytes = source_.bytes()) size_hint_ = bytes->size();
+  if (const FileSource::Stream* const stream = source_.reader()) {
+    if (stream->used.exchange(true)) {
+      return absl::FailedPreconditionError(
+          "an earlier upload has used the file's reader; create a new source, or pass on the stored File");
+    }
+    size_hint_ = stream->expected_size;
+  }
   const std::string* const path = source_.path();
   if (path == nullptr) return absl::OkStatus();
   fd_ = open(path->c_str(), O_RDONLY | O_CLOEXEC);
-  struct stat info = {};
-  if (fd_ < 0 || fstat(fd_, &info) != 0) return CannotRead(*path, errno);
-  if (S_ISREG(info.st_mode)) size_hint_ = static_cast<uint64_t>(info.st_size);
+  if (fd_ < 0 || fstat(fd_, &opened_) != 0) return CannotRead(*path, errno);
+  if (S_ISREG(opened_.st_mode)) size_hint_ = static_cast<uint64_t>(opened_.st_size);
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::string> SourceReader::Read(size_t size) {
-  std::string data(size, '\0');
+absl::Status SourceReader::CheckUnchanged() const {
+  if (!S_ISREG(opened_.st_mode)) return absl::OkStatus();
+  struct stat now = {};
+  if (fstat(fd_, &now) != 0) return CannotRead(*source_.path(), errno);
+  if (now.st_size == opened_.st_size && now.st_mtim.tv_sec == opened_.st_mtim.tv_sec &&
+      now.st_mtim.tv_nsec == opened_.st_mtim.tv_nsec) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(*source_.path() + " changed while it was read; finish writing it first");
+}
+
+absl::Status SourceReader::Read(size_t size, std::string* data) {
+  data->resize(size);
   size_t filled = 0;
   while (filled < size) {
-    ASSIGN_OR_RETURN(const size_t count, ReadSome(data.data() + filled, size - filled));
+    ASSIGN_OR_RETURN(const size_t count, ReadSome(data->data() + filled, size - filled));
     if (count == 0) break;
     if (count > size - filled) return absl::InvalidArgumentError("the file's reader returned more bytes than fit");
     filled += count;
   }
-  data.resize(filled);
-  return data;
+  data->resize(filled);
+  return absl::OkStatus();
 }
 
 absl::StatusOr<size_t> SourceReader::ReadSome(char* buffer, size_t size) {
-  if (const FileSource::ReadFunction* const reader = source_.reader()) return (*reader)(buffer, size);
+  if (const FileSource::Stream* const stream = source_.reader()) return stream->read(buffer, size);
   if (const std::string* const path = source_.path()) {
     while (true) {
       const ssize_t count = read(fd_, buffer, size);
+      if (count == 0) {
+        RETURN_IF_ERROR(CheckUnchanged());
+      }
       if (count >= 0) return static_cast<size_t>(count);
       if (errno != EINTR) return CannotRead(*path, errno);
     }
@@ -100,13 +123,19 @@ absl::StatusOr<size_t> SourceReader::ReadSome(char* buffer, size_t size) {
 absl::Status WriteToPath(const std::string& path, absl::FunctionRef<absl::Status(const FileSink&)> download) {
   struct stat info = {};
   const bool exists = stat(path.c_str(), &info) == 0;
-  if (exists && !S_ISREG(info.st_mode)) return WriteAndClose(open(path.c_str(), O_WRONLY | O_CLOEXEC), path, download);
-  const std::string temporary = path.substr(0, path.rfind('/') + 1) + ".penstock-" + RandomHexId();
+  // A link such as /dev/stdout may lead to a file that has no path.
+  std::error_code pathless;
+  const std::string target = exists ? std::filesystem::canonical(path, pathless).string() : path;
+  if (exists && (!S_ISREG(info.st_mode) || pathless)) {
+    return WriteAndClose(open(path.c_str(), O_WRONLY | O_TRUNC | O_CLOEXEC), path, download);
+  }
+  const std::string temporary = target.substr(0, target.rfind('/') + 1) + ".penstock-" + RandomHexId();
   absl::Cleanup remove_temporary = [&temporary] { unlink(temporary.c_str()); };
   const mode_t mode = exists ? info.st_mode & 0777 : 0666;  // a private file stays private
-  RETURN_IF_ERROR(
-      WriteAndClose(open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode), path, download));
-  if (std::rename(temporary.c_str(), path.c_str()) != 0) return CannotWrite(path, errno);
+  const int fd = open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+  if (fd >= 0 && exists) fchmod(fd, mode);  // undoes the umask, if the file system has modes
+  RETURN_IF_ERROR(WriteAndClose(fd, path, download));
+  if (std::rename(temporary.c_str(), target.c_str()) != 0) return CannotWrite(path, errno);
   std::move(remove_temporary).Cancel();
   return absl::OkStatus();
 }

@@ -39,8 +39,8 @@ File ToFile(const v1::TaskFile& file) {
 
 absl::Status CheckSource(std::string_view field, const std::string& name, const FileSource& source) {
   if (!IsValidName(name)) {
-    return InvalidField(field, fmt::format("'{}' is not a file name; use 1 to 255 bytes of UTF-8 without a directory "
-                                           "or control characters",
+    return InvalidField(field, fmt::format("'{}' is not a file name; use 1 to 255 bytes of UTF-8 without slashes, "
+                                           "backslashes or control characters",
                                            absl::CHexEscape(name.substr(0, kNameBytesMax))));
   }
   if (source.content_type().size() > kContentTypeBytesMax || !IsUtf8(source.content_type())) {

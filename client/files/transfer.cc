@@ -1,6 +1,7 @@
 #include "client/files/transfer.h"
 
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <future>
 #include <utility>
@@ -17,64 +18,39 @@
 namespace penstock::file_transfer {
 namespace {
 
-constexpr size_t kFirstPartBytes = 64 << 10;
 constexpr size_t kPartBytesMax = 2 << 20;
 constexpr size_t kPartsInFlightMax = 8;
 constexpr uint32_t kReadBytes = 1 << 20;
 constexpr size_t kReadsAhead = 3;
 
-// Sends parts concurrently. The destructor waits for those in flight.
-class PartWindow {
- public:
-  explicit PartWindow(Transport& transport) : transport_(transport) {}
+// A request and its response. The destructor waits for the response.
+struct Part {
+  v1::UploadFileRequest request;
+  std::future<absl::Status> sent;
 
-  // Waits while the window is full.
-  absl::Status Send(v1::UploadFileRequest request) {
-    if (parts_.size() == kPartsInFlightMax) {
-      if (absl::Status status = TakeOldest(); !status.ok()) return Finish(std::move(status));
-    }
-    // If no thread can be started, the default policy sends the part in TakeOldest.
-    parts_.push_back(std::async([this, request = std::move(request)] { return transport_.Upload(request).status(); }));
-    return absl::OkStatus();
-  }
-
-  // Waits for all parts. A rejected part deletes the upload, so NotFound may only be a consequence of another error.
-  absl::Status Finish(absl::Status result = absl::OkStatus()) {
-    while (!parts_.empty()) {
-      absl::Status status = TakeOldest();
-      if (!status.ok() && (result.ok() || absl::IsNotFound(result))) result = std::move(status);
-    }
-    return result;
-  }
-
- private:
-  absl::Status TakeOldest() {
-    absl::Status status = parts_.front().get();
-    parts_.pop_front();
-    return status;
-  }
-
-  Transport& transport_;
-  std::deque<std::future<absl::Status>> parts_;
+  absl::Status Wait() { return sent.valid() ? sent.get() : absl::OkStatus(); }
 };
 
 // Sends everything after the first part. `header` has the upload's file_id.
 absl::StatusOr<File> UploadRest(Transport& transport, const v1::UploadFileRequest& header, size_t part_bytes,
                                 SourceReader& reader, Sha256Stream& hasher) {
-  PartWindow window(transport);
-  for (uint64_t offset = kFirstPartBytes;; offset += part_bytes) {
+  std::array<Part, kPartsInFlightMax> parts;
+  for (Part& part : parts) part.request = header;
+  for (uint64_t index = 0;; ++index) {
+    Part& part = parts[index % parts.size()];
+    RETURN_IF_ERROR(part.Wait());
     RETURN_IF_ERROR(transport.CheckCancelled());
-    v1::UploadFileRequest request = header;
-    request.set_offset(offset);
-    ASSIGN_OR_RETURN(*request.mutable_data(), reader.Read(part_bytes));
-    hasher.Update(request.data());
-    if (request.data().size() < part_bytes) {
-      RETURN_IF_ERROR(window.Finish());
-      request.set_sha256(hasher.FinishHex());
-      ASSIGN_OR_RETURN(const v1::UploadFileResponse last, transport.Upload(request));
+    part.request.set_offset(kFirstPartBytes + index * part_bytes);
+    RETURN_IF_ERROR(reader.Read(part_bytes, part.request.mutable_data()));
+    hasher.Update(part.request.data());
+    if (part.request.data().size() < part_bytes) {
+      for (Part& earlier : parts) RETURN_IF_ERROR(earlier.Wait());
+      part.request.set_sha256(hasher.FinishHex());
+      ASSIGN_OR_RETURN(const v1::UploadFileResponse last, transport.Upload(part.request));
       return ToFile(last.file());
     }
-    RETURN_IF_ERROR(window.Send(std::move(request)));
+    // If no thread can be started, the default policy sends the part in Wait.
+    part.sent = std::async([&transport, &part] { return transport.Upload(part.request).status(); });
   }
 }
 
@@ -94,7 +70,7 @@ absl::StatusOr<File> Upload(Transport& transport, v1::UploadFileRequest header, 
   Sha256Stream hasher;
   v1::UploadFileRequest first = header;
   first.set_size_hint(reader.size_hint());
-  ASSIGN_OR_RETURN(*first.mutable_data(), reader.Read(kFirstPartBytes));
+  RETURN_IF_ERROR(reader.Read(kFirstPartBytes, first.mutable_data()));
   hasher.Update(first.data());
   const bool complete = first.data().size() < kFirstPartBytes;
   if (complete) first.set_sha256(hasher.FinishHex());

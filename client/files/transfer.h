@@ -3,6 +3,7 @@
 
 // Uploads and downloads files in parts, for clients and handlers. Memory use does not depend on a file's size.
 
+#include <cstddef>
 #include <string>
 
 #include "absl/status/status.h"
@@ -11,6 +12,9 @@
 #include "penstock/v1/file_service.pb.h"
 
 namespace penstock::file_transfer {
+
+// A smaller file is uploaded in one request.
+inline constexpr size_t kFirstPartBytes = 64 << 10;
 
 // The RPCs of a transfer. Calls block, and retry through outages. Thread-safe.
 class Transport {

@@ -20,6 +20,8 @@ constexpr size_t kRequestTasksMax = 1'000;
 constexpr size_t kRequestBytesMax = 1 << 20;
 // Keeps uploads from expiring while later ones of the same request are sent.
 constexpr uint64_t kRequestFileBytesMax = 64 << 20;
+// What an upload adds to the description of a file: its ID, checksum and content type.
+constexpr size_t kUploadedFieldBytes = 256;
 
 // Whether fewer tasks could succeed where a request has failed with this status.
 bool IsWorthSplitting(const absl::Status& status) {
@@ -51,28 +53,32 @@ class Enqueuer {
     while (true) {
       std::optional<NewTask> task;
       v1::TaskSpec spec;
-      const absl::Status read = ReadTask(next, &task, &spec);
+      uint64_t file_bytes = 0;
+      const absl::Status read = ReadTask(next, &task, &spec, &file_bytes);
       if (!read.ok() || !task) {
         RETURN_IF_ERROR(StorePending());
         return read;
       }
-      const size_t bytes = spec.ByteSizeLong();
+      const size_t bytes = spec.ByteSizeLong() + kUploadedFieldBytes * spec.files_size();
       if (bytes_ + bytes > kRequestBytesMax) RETURN_IF_ERROR(StorePending());
       pending_.push_back(*std::move(task));
       bytes_ += bytes;
-      for (const v1::TaskFile& file : spec.files()) file_bytes_ += file.size();
-      if (pending_.size() == kRequestTasksMax || file_bytes_ >= kRequestFileBytesMax) RETURN_IF_ERROR(StorePending());
+      file_bytes_ += file_bytes;
+      if (pending_.size() == kRequestTasksMax || file_bytes_ >= kRequestFileBytesMax || uploads_.failed()) {
+        RETURN_IF_ERROR(StorePending());
+      }
     }
   }
 
   // Leaves `task` empty at the end. An exception becomes an error, because the caller must learn what is stored.
-  absl::Status ReadTask(const TaskGenerator& next, std::optional<NewTask>* task, v1::TaskSpec* spec) {
+  absl::Status ReadTask(const TaskGenerator& next, std::optional<NewTask>* task, v1::TaskSpec* spec,
+                        uint64_t* file_bytes) {
     try {
       ASSIGN_OR_RETURN(std::optional<NewTask> read, next());
       if (!read) return absl::OkStatus();
       RETURN_IF_ERROR(enqueue_chain::Apply(middleware_, *read));
-      RETURN_IF_ERROR(uploads_.Add(*read));
-      RETURN_IF_ERROR(FillTaskSpec(*read, spec));
+      RETURN_IF_ERROR(file_transfer::FillSpecBeforeUpload(*read, spec));
+      *file_bytes = uploads_.Start(*read);
       *task = std::move(read);
       return absl::OkStatus();
     } catch (const std::exception& error) {
@@ -82,7 +88,13 @@ class Enqueuer {
 
   // Halves a rejected request until the first unacceptable task is alone.
   absl::Status StorePending() {
-    std::span<const NewTask> rest = pending_;
+    absl::Status uploaded;
+    size_t ready = 0;
+    for (; ready < pending_.size(); ++ready) {
+      uploaded = uploads_.Finish(pending_[ready]);
+      if (!uploaded.ok()) break;
+    }
+    std::span<const NewTask> rest(pending_.data(), ready);
     size_t count = rest.size();
     while (!rest.empty()) {
       count = std::min(count, rest.size());
@@ -100,7 +112,7 @@ class Enqueuer {
     pending_.clear();
     bytes_ = 0;
     file_bytes_ = 0;
-    return absl::OkStatus();
+    return uploaded;
   }
 
   const enqueue_chain::Chain middleware_;

@@ -5,6 +5,7 @@
 // Any thread.
 
 #include <functional>
+#include <iterator>
 #include <span>
 #include <string>
 #include <vector>
@@ -51,13 +52,18 @@ struct Transaction {
 };
 
 // Inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once. Returns
-// the row's uid, with which a Client can wait for the task, watch it or cancel it. Fails before the insert with
-// InvalidArgument or the error of an upload, or with the error of `execute`.
+// the row's uid, which a Client accepts in place of the task's ID. Fails before the insert with InvalidArgument or the
+// error of an upload, or with the error of `execute`.
 absl::StatusOr<std::string> EnqueueIn(const Transaction& tx, NewTask task);
 
 // EnqueueIn for any number of tasks. Validates all of them before the first insert, and returns their uids in order. If
 // an insert fails, roll the transaction back.
 absl::StatusOr<std::vector<std::string>> EnqueueAllIn(const Transaction& tx, std::vector<NewTask> tasks);
+// For a vector of tasks from TaskDefinition::With.
+template <class Response>
+absl::StatusOr<std::vector<std::string>> EnqueueAllIn(const Transaction& tx, std::vector<TypedTask<Response>> tasks) {
+  return EnqueueAllIn(tx, std::vector<NewTask>(std::move_iterator(tasks.begin()), std::move_iterator(tasks.end())));
+}
 
 }  // namespace penstock::outbox
 

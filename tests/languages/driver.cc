@@ -668,7 +668,7 @@ class Driver {
     if (request.contains("run")) {
       if (!runs_.Put(request)) Reply(request, Error(absl::NotFoundError("no handler waits for orders about this run")));
     } else if ((what == "enqueue" || what == "enqueue_many") && HasFiles(request)) {
-      threads_.Start([this, what, request] { Guard(request, [&] { BeginCall(what, request); }); });  // uploads block
+      threads_.Start([this, what, request] { Guard(request, [&] { BeginCall(what, request); }); });  // it blocks
     } else if (what == "enqueue" || what == "enqueue_many" || (what == "wait" && !ByKey(request))) {
       Guard(request, [&] { BeginCall(what, request); });
     } else {
@@ -695,7 +695,7 @@ class Driver {
     return clients_.at(request.at("client"));
   }
 
-  // Calls without a thread that waits.
+  // Calls without a thread that waits, unless there are files to upload.
   void BeginCall(const std::string& what, const Json& request) {
     const std::shared_ptr<Client> client = ClientOf(request);
     const absl::Duration timeout = ToDuration(request, "timeout", absl::ZeroDuration());
@@ -707,12 +707,14 @@ class Driver {
     } else if (what == "enqueue") {
       NewTask task = ToNewTask(request.at("task"));
       task.options.timeout = timeout;
+      if (HasFiles(request)) return Reply(request, Answer(client->Enqueue(std::move(task))));
       client->EnqueueAsync(std::move(task), [this, request](const absl::StatusOr<EnqueueResult>& result) {
         Reply(request, Answer(result));
       });
     } else {
       std::vector<NewTask> tasks = ToNewTasks(request.at("tasks"));
       if (!tasks.empty()) tasks.front().options.timeout = timeout;
+      if (HasFiles(request)) return Reply(request, Answer("", client->EnqueueMany(std::move(tasks))));
       client->EnqueueManyAsync(std::move(tasks),
                                [this, request](const absl::StatusOr<std::vector<EnqueueResult>>& results) {
                                  Reply(request, Answer("", results));

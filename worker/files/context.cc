@@ -24,14 +24,21 @@ class RunTransport final : public file_transfer::Transport {
  public:
   RunTransport(TaskContext& context, TaskContext::Shared* run, TaskContext::Sink& sink)
       : context_(context), run_(run), sink_(sink) {}
+  ~RunTransport() override {
+    if (!counted_) return;
+    MutexLock lock(run_->mu);
+    if (--run_->attaching == 0) run_->changed.SignalAll();
+  }
 
   // Call it first. A copy of a context may outlive its task and its sink.
-  absl::Status Open() {
+  absl::Status Open(bool attaches) {
     if (run_ == nullptr) return absl::UnimplementedError("this context has no worker; use TestContext");
     {
       MutexLock lock(run_->mu);
       if (run_->ended) return worker_output::RunEndedError();
       if (run_->reason == CancelReason::kLeaseLost) return LostLeaseError();
+      counted_ = attaches;
+      if (counted_) ++run_->attaching;
     }
     broker_ = sink_.file_transport();
     if (broker_ == nullptr) return absl::UnimplementedError("files need a connection to a broker");
@@ -73,6 +80,7 @@ class RunTransport final : public file_transfer::Transport {
   TaskContext::Sink& sink_;
   worker_files::Transport* broker_ = nullptr;
   std::stop_token stop_;
+  bool counted_ = false;  // in run_->attaching
 };
 
 // The step whose body attaches a file on the calling thread, or an empty string.
@@ -103,7 +111,7 @@ absl::StatusOr<File> FindInput(const std::vector<File>& inputs, const std::strin
 
 absl::Status TaskContext::Download(const File& file, const FileSink& sink) {
   worker_files::RunTransport transport(*this, shared_.get(), sink_);
-  RETURN_IF_ERROR(transport.Open());
+  RETURN_IF_ERROR(transport.Open(/*attaches=*/false));
   v1::ReadFileRequest request;
   request.set_task_id(task_.id.ToString());
   request.set_fencing_token(task_.fencing_token);
@@ -128,7 +136,7 @@ absl::Status TaskContext::DownloadTo(const std::string& name, const std::string&
 
 absl::StatusOr<File> TaskContext::Attach(const std::string& name, const FileSource& source) {
   worker_files::RunTransport transport(*this, shared_.get(), sink_);
-  RETURN_IF_ERROR(transport.Open());
+  RETURN_IF_ERROR(transport.Open(/*attaches=*/true));
   v1::AttachFileRequest request;
   request.set_task_id(task_.id.ToString());
   request.set_fencing_token(task_.fencing_token);
@@ -141,7 +149,9 @@ absl::StatusOr<File> TaskContext::Attach(const std::string& name, const FileSour
   header.set_fencing_token(task_.fencing_token);
   ASSIGN_OR_RETURN(File file, file_transfer::Upload(transport, std::move(header), source));
   RETURN_IF_ERROR(file_transfer::FillFile("name", name, file, request.mutable_file()));
-  const absl::Status attached = transport.Attach(request);
+  // A checkpoint keeps the files that the broker has when it arrives, so this one must not overtake it.
+  absl::Status attached = FlushCheckpoint(shared_, task_, sink_);
+  if (attached.ok()) attached = transport.Attach(request);
   if (attached.ok()) return file;
   if (source.file() == nullptr) {
     v1::AbortUploadRequest abort_request;

@@ -96,6 +96,18 @@ absl::StatusOr<FollowUpPrefix> FollowUpsToStore(TaskContext::Shared& run, size_t
 }  // namespace
 }  // namespace worker_output
 
+absl::Status FlushCheckpoint(const std::shared_ptr<TaskContext::Shared>& run, const TaskDelivery& task,
+                             TaskContext::Sink& sink) {
+  {
+    MutexLock lock(run->mu);
+    if (!run->checkpoint && run->output == nullptr) return absl::OkStatus();
+  }
+  // Unlike the session, the writer confirms what it sends.
+  ASSIGN_OR_RETURN(worker_output::Writer* const writer, worker_output::OpenWriter(run, task, sink));
+  const std::optional<worker_output::WriteFailure> failure = writer->Flush("");
+  return failure ? failure->status : absl::OkStatus();
+}
+
 absl::Status TaskContext::Emit(std::string_view text) {
   if (IsUtf8(text)) return EmitValid(api_json::Quote(text));
   return absl::InvalidArgumentError("the item is not UTF-8; emit whole characters, and encode binary data as Base64");

@@ -98,7 +98,7 @@ class TestContext {
   std::map<std::string, uint64_t> reported_costs() const;
   // The stored items of the output stream as JSON, without those that the retry of a step has made obsolete.
   std::vector<std::string> output() const;
-  // The content of an output file of the completed task, or else of an input. Errors are those of Client::Download.
+  // The content of an output file of the completed task. Errors are those of Client::Download.
   absl::StatusOr<std::string> file(const std::string& name) const;
 
   // What the worker reported to the broker. Throws before Run.

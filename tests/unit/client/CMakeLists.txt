@@ -9,6 +9,6 @@ penstock_test(client_test
   DEPENDS penstock_client penstock_server penstock_test_broker penstock_test_network
   LABELS quick)
 penstock_test(client_files_test
-  SOURCES files_test.cc many_tasks_test.cc
+  SOURCES files_test.cc many_tasks_test.cc uids_test.cc
   DEPENDS penstock_crypto penstock_testing
   LABELS quick)

@@ -8,6 +8,7 @@
 #include "client/fake_client.h"
 #include "client/many/enqueue_all.h"
 #include "client/outbox/enqueue.h"
+#include "client/typed/task_definition.h"
 #include "common/clock.h"
 #include "common/status_details.h"
 #include "gtest/gtest.h"
@@ -135,6 +136,12 @@ TEST_F(EnqueueAllIn, SplitsStatementsAndReturnsVersion7UidsInOrder) {
   tasks[200].payload = tasks[201].payload = std::string(600'000, 'x');
   ASSERT_TRUE(outbox::EnqueueAllIn(tx_, tasks).ok());
   EXPECT_EQ(counts_, (std::vector<size_t>{199, 2, 1}));
+}
+
+TEST_F(EnqueueAllIn, TakesTypedTasks) {
+  const TaskDefinition<std::string> definition("q", "t");
+  ASSERT_TRUE(outbox::EnqueueAllIn(tx_, std::vector{definition.With("a"), definition.With("b")}).ok());
+  EXPECT_EQ(rows_.size(), 2U);
 }
 
 TEST_F(EnqueueAllIn, ValidatesAllTasksAndUploadsBeforeTheFirstInsert) {
