@@ -78,8 +78,7 @@ extern "C" {
 
 /* Whether the maker of *pointer knew `field`. */
 #define PENSTOCK_HAS_FIELD(pointer, field) \
-  ((size_t)(pointer)->struct_size >=       \
-   (size_t)((const char*)&(pointer)->field - (const char*)(pointer)) + sizeof((pointer)->field))
+  ((size_t)(pointer)->struct_size >= (size_t)((const char*)(&(pointer)->field + 1) - (const char*)(pointer)))
 
 /* Bytes that belong to somebody else. No terminating zero is promised; data may be NULL when size is 0. Names, messages
  * and log lines are UTF-8. */

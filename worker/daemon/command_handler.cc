@@ -109,10 +109,8 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   FileDirectories directories(context);
   if (made.ok()) made = directories.Create(files.folder());
   if (!made.ok()) return Outcome::Retry({"command", std::string(ToStd(made.message())), ""});
-  for (const File& file : context.files()) {
-    const absl::Status downloaded = directories.Download(file).status();
-    if (!downloaded.ok()) return OutcomeOfFileError(context, "PENSTOCK_INPUT_DIR", downloaded);
-  }
+  const absl::Status downloaded = directories.DownloadAll();
+  if (!downloaded.ok()) return OutcomeOfFileError(context, "PENSTOCK_INPUT_DIR", downloaded);
   WriteOrder order(files);
   Program program;
   made = program.Start({options.command, VariablesOfRun(options, context, files, directories), options.directory,

@@ -5,15 +5,17 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cerrno>
 #include <filesystem>
+#include <future>
 #include <string_view>
 #include <system_error>
 #include <vector>
 
-#include "absl/strings/escaping.h"
+#include "absl/functional/function_ref.h"
+#include "client/files/spec.h"
 #include "common/status.h"
-#include "common/utf8.h"
 #include "fmt/format.h"
 
 namespace penstock {
@@ -27,13 +29,26 @@ absl::Status LocalFileError(std::string_view action, const std::string& path, in
 }
 
 absl::Status CheckDirectoryEntryName(const std::string& name) {
-  const auto is_forbidden = [](unsigned char c) { return c < 0x20 || c == 0x7F || c == '/' || c == '\\'; };
-  if (!name.empty() && name != "." && name != ".." && IsUtf8(name) &&
-      std::none_of(name.begin(), name.end(), is_forbidden)) {
-    return absl::OkStatus();
-  }
-  return absl::InvalidArgumentError(fmt::format(
-      "'{}' is not a valid file name; use UTF-8 without control characters, \"/\" or \"\\\"", absl::CHexEscape(name)));
+  return file_transfer::CheckSource("name", name, FileSource());
+}
+
+// Runs transfers 0 to count - 1, several at once, and starts no more after an error. Returns that of the lowest.
+absl::Status TransferAll(size_t count, absl::FunctionRef<absl::Status(size_t)> transfer) {
+  constexpr size_t kAtOnceMax = 8;
+  std::vector<absl::Status> statuses(count);
+  std::atomic<size_t> next = 0;
+  const auto work = [&] {
+    for (size_t i = next++; i < count; i = next++) {
+      statuses[i] = transfer(i);
+      if (!statuses[i].ok()) next = count;
+    }
+  };
+  std::vector<std::future<void>> helpers;
+  for (size_t i = 1; i < std::min(count, kAtOnceMax); ++i) helpers.push_back(std::async(work));
+  work();
+  for (std::future<void>& helper : helpers) helper.get();
+  for (const absl::Status& status : statuses) RETURN_IF_ERROR(status);
+  return absl::OkStatus();
 }
 
 absl::Status WriteInputPart(int fd, const std::string& path, std::string_view part) {
@@ -106,15 +121,19 @@ absl::StatusOr<std::string> FileDirectories::Download(const File& file) {
   return path;
 }
 
+absl::Status FileDirectories::DownloadAll() {
+  const std::vector<File>& files = context_.files();
+  return TransferAll(files.size(), [&](size_t i) { return Download(files[i]).status(); });
+}
+
 absl::Status FileDirectories::AttachOutputs() {
   // Most runs have no outputs, and only an empty directory can be removed.
   if (rmdir(output_.c_str()) == 0) return absl::OkStatus();
   ASSIGN_OR_RETURN(const std::vector<std::string> names, ListOutputs(output_));
-  for (const std::string& name : names) {
-    const absl::StatusOr<File> attached = context_.Attach(name, FileSource::Path(output_ + "/" + name));
-    RETURN_IF_ERROR(Annotate(attached.status(), fmt::format("cannot attach '{}'", name)));
-  }
-  return absl::OkStatus();
+  return TransferAll(names.size(), [&](size_t i) {
+    const absl::StatusOr<File> attached = context_.Attach(names[i], FileSource::Path(output_ + "/" + names[i]));
+    return Annotate(attached.status(), fmt::format("cannot attach '{}'", names[i]));
+  });
 }
 
 }  // namespace penstock

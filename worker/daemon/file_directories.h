@@ -25,6 +25,8 @@ class FileDirectories {
 
   // Downloads one of the task's inputs into the input directory, and returns its path.
   absl::StatusOr<std::string> Download(const File& file);
+  // Downloads all inputs, several at once.
+  absl::Status DownloadAll();
   // Attaches the files in the output directory, which nothing may write to any more. Checks all entries first.
   absl::Status AttachOutputs();
 

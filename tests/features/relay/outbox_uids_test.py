@@ -72,10 +72,12 @@ class Uids(OutboxCase):
         file = self.b.grpc("UploadFile", upload)["file"]
         uid = self.row(options=json.dumps({"files": [file]}))
         lost = self.row(options=json.dumps({"files": [file | {"fileId": file["fileId"][::-1]}]}))
+        twice = self.row(options=json.dumps({"files": [file, file]}))
         self.relay(self.db.source())
         self.assertIn("file a.txt does not exist", self.rejection(lost))
+        self.assertIn("must have distinct names", self.rejection(twice))
         self.take("t")
-        self.assertEqual(self.call("ReadFile", taskId=uid, name="a.txt")["data"], b64("text"))
+        self.assertEqual(self.call("ReadFile", taskId=uid, name="a.txt", input=True)["data"], b64("text"))
 
 
 if __name__ == "__main__":

@@ -15,6 +15,7 @@
 #include "worker/daemon/push/http_client.h"
 #include "worker/daemon/push/request.h"
 #include "worker/daemon/push/response.h"
+#include "worker/files/undeliverable.h"
 #include "worker/steps/callback.h"
 
 namespace penstock::push {
@@ -33,12 +34,7 @@ class Pusher {
   explicit Pusher(Options options) : options_(std::move(options)) {}
 
   Outcome Handle(TaskContext& context, std::string_view payload) {
-    if (!context.files().empty()) {
-      return Outcome::Reject({"http request",
-                              "the task has input files, which HTTP push cannot deliver; handle it with a program, a "
-                              "plug-in or a library, or put the data into the payload",
-                              ""});
-    }
+    if (!context.files().empty()) return worker_files::RejectUndeliverable("HTTP push");
     absl::StatusOr<Request> request = BuildRequest(options_, context, payload);
     if (!request.ok()) return Outcome::Reject({"http request", std::string(request.status().message()), ""});
     if (options_.callback == absl::ZeroDuration()) {

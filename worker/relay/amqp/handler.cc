@@ -94,9 +94,9 @@ class TaskPublisher {
 }  // namespace
 
 RawBatchHandler MakeHandler(const PublishOptions& options) {
-  return [publisher = std::make_shared<TaskPublisher>(options)](std::span<const RawBatchTask> tasks) {
-    return publisher->Publish(tasks);
-  };
+  const auto publisher = std::make_shared<TaskPublisher>(options);
+  return messages::RejectingFiles(
+      "RabbitMQ", [publisher](std::span<const RawBatchTask> tasks) { return publisher->Publish(tasks); });
 }
 
 }  // namespace penstock::relay::amqp

@@ -129,9 +129,9 @@ class Producer {
 }  // namespace
 
 RawBatchHandler MakeHandler(const TopicOptions& options, const std::vector<std::string>& headers) {
-  return [producer = std::make_shared<Producer>(options, headers)](std::span<const RawBatchTask> tasks) {
-    return producer->Publish(tasks);
-  };
+  const auto producer = std::make_shared<Producer>(options, headers);
+  return messages::RejectingFiles("Kafka",
+                                  [producer](std::span<const RawBatchTask> tasks) { return producer->Publish(tasks); });
 }
 
 }  // namespace penstock::relay::kafka

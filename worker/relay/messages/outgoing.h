@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "worker/handler.h"
 #include "worker/relay/messages/message.h"
 #include "worker/task_context.h"
 
@@ -16,6 +17,9 @@ std::string MessageIdOf(const TaskContext& task);
 
 // The task's identity, its trace context, and those of its headers that `listed` names.
 Headers OutgoingHeaders(const TaskContext& task, const std::vector<std::string>& listed);
+
+// Rejects the tasks that have input files, which a message cannot carry, and passes the others to `publish`.
+RawBatchHandler RejectingFiles(std::string carrier, RawBatchHandler publish);
 
 }  // namespace penstock::relay::messages
 

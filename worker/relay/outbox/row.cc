@@ -1,6 +1,7 @@
 #include "worker/relay/outbox/row.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "client/task_spec.h"
@@ -14,6 +15,16 @@
 namespace penstock::relay::outbox {
 namespace {
 
+// A NewTask has one file for each name, so it would drop the others.
+bool RepeatsFileName(const v1::TaskSpec& spec) {
+  std::set<std::string_view> names;
+  for (const v1::TaskFile& file : spec.files()) {
+    if (!names.insert(file.name()).second) return true;
+  }
+  return std::any_of(spec.workflow().steps().begin(), spec.workflow().steps().end(),
+                     [](const v1::WorkflowStep& step) { return RepeatsFileName(step.task()); });
+}
+
 absl::StatusOr<NewTask> TaskFromOptions(const std::string& options) {
   if (options.empty()) return NewTask();
   if (!IsUtf8(options)) return InvalidField("options", "must be UTF-8");
@@ -25,6 +36,7 @@ absl::StatusOr<NewTask> TaskFromOptions(const std::string& options) {
   if (spec.has_parent()) return InvalidField("options.parent", "is set by the broker; omit it");
   if (spec.has_cache()) return InvalidField("options.cache", "is not supported in an outbox; use unique_key");
   if (spec.tags_size() > 15) return InvalidField("options.tags", "must be at most 15, because the uid is added");
+  if (RepeatsFileName(spec)) return InvalidField("options.files", "must have distinct names");
   return ToNewTask(std::move(spec));
 }
 

@@ -43,6 +43,10 @@ class Mock(KafkaCase):
             self.assertEqual(LIBRARY.rd_kafka_produce(self.topic, partition, COPY, body, size, *no_key, None), 0)
         self.assertEqual(LIBRARY.rd_kafka_flush(self.producer, LIMIT * 1000), 0)
 
+    def test_handler_rejects_a_task_with_files(self) -> None:
+        self.create_topic(1)
+        self.check_handler_rejects_files({"kafka": self.source()["kafka"]}, "Kafka")
+
     def test_a_distant_topic_starts_at_its_end_and_seeks(self) -> None:
         self.create_topic(64)
         self.spread(*numbers(64))

@@ -276,6 +276,9 @@ class Queue(queue_case.ConsumingCase):
         self.server.declare(self.name, {"x-single-active-consumer": True})
         self.assert_down(self.source(fifo=True), "x-single-active-consumer")
 
+    def test_handler_rejects_a_task_with_files(self) -> None:
+        self.check_handler_rejects_files({"amqp": {"url": self.server.url, "routing_key": self.name}}, "RabbitMQ")
+
     def test_handler_publishes_events(self) -> None:
         self.on_disk()
         with self.server.channel() as channel:

@@ -1,5 +1,6 @@
 """The behavior that all message sources share. Each test has its own topic, key or queue, named `self.name`."""
 
+import hashlib
 import json
 import re
 import signal
@@ -49,6 +50,18 @@ class SourceStatusCase(RelayCase):
 
         until(lambda: not outcome().get("pending"))
         return str(outcome().get("error", ""))
+
+    def check_handler_rejects_files(self, handler: Json, carrier: str) -> None:
+        """Only the task with a file is rejected, although it shares its batch."""
+        self.on_disk()
+        upload = {"queue": "q", "name": "a.txt", "data": b64("text"), "sha256": hashlib.sha256(b"text").hexdigest()}
+        file = self.b.grpc("UploadFile", upload)["file"]
+        first, rejected, last = (self.start({"type": "t", "files": files}) for files in ([], [file], []))
+        self.relay(queues=["q"], handlers=[{"type": "t"} | handler])
+        (attempt,) = self.ends(rejected, "dead")["attempts"]
+        self.assertIn(f"input files, which {carrier} cannot deliver", attempt["error"]["message"])
+        self.ends(first, "completed")
+        self.ends(last, "completed")
 
 
 class SourceCase(SourceStatusCase, ABC):
