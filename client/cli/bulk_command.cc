@@ -6,9 +6,9 @@
 #include "client/cli/deletion.h"
 #include "client/cli/selection.h"
 #include "client/cli/task_filter_options.h"
+#include "client/cli/task_selector.h"
 #include "client/proto_time.h"
 #include "common/input.h"
-#include "common/task_id.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
@@ -33,7 +33,7 @@ absl::Status ReadIds(CommandContext& context, const std::string& file, std::vect
         fmt::format("--ids-from: cannot read {}: {}", file, std::string(text.status().message())));
   for (const absl::string_view id :
        absl::StrSplit(absl::StripPrefix(*text, "\xef\xbb\xbf"), absl::ByAnyChar(" \t\r\n"), absl::SkipEmpty())) {
-    if (!TaskId::Parse(std::string(id))) {
+    if (!MayNameTask(std::string(id))) {
       return absl::InvalidArgumentError(
           fmt::format("--ids-from: invalid task ID '{}'; expected UTF-8 text with one ID per line",
                       Printable(std::string(id.substr(0, 40)))));

@@ -56,7 +56,8 @@ NewTask ToTask(const EnqueueArguments& arguments, absl::Time now) {
 }
 
 absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& arguments) {
-  ASSIGN_OR_RETURN(Attachments files, ParseAttachments(context, arguments.attachments, arguments.file == "-"));
+  ASSIGN_OR_RETURN(Attachments files,
+                   ParseAttachments(context, arguments.attachments, arguments.spec.payload(), arguments.file == "-"));
   NewTask task = ToTask(arguments, context.Now());
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
   if (arguments.HasPayload()) RETURN_IF_ERROR(PrepareJsonPayload(arguments.spec.content_type(), &task.payload));

@@ -172,7 +172,7 @@ void Facts::Add(std::string_view label, std::string_view fact) {
 
 absl::Status PrintBytes(CommandContext& context, std::string_view bytes, std::string_view what,
                         std::string_view content_type, const std::string& file) {
-  if (!file.empty()) {
+  if (!file.empty() && file != "-") {
     std::ofstream out(file, std::ios::binary | std::ios::trunc);
     out.write(bytes.data(), static_cast<std::streamsize>(bytes.size()));
     out.close();

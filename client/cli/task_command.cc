@@ -68,6 +68,7 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const TaskSelector& ta
   ASSIGN_OR_RETURN(const std::vector<std::string> ids, SelectTasks(context, tasks));
   // A wait that cannot end by itself should say so.
   std::string reason;
+  std::string unrelayed;  // a row may be seen once before the relay's next poll
   double percent = -1;
   BlockedNotice notice(context);
   const auto look = [&](const v1::Task& task) {
@@ -77,7 +78,9 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const TaskSelector& ta
         std::exchange(percent, task.progress().percent()) != task.progress().percent()) {
       context.Note(fmt::format("task {} is running: {}", task.task_id(), ProgressText(task.progress())));
     }
-    if (task.state() == v1::TASK_STATE_AVAILABLE && !task.waiting_reason().empty() && task.waiting_reason() != reason) {
+    const bool may_be_stuck = task.state() == v1::TASK_STATE_AVAILABLE ||
+                              (IsUnrelayed(task) && std::exchange(unrelayed, task.task_id()) == task.task_id());
+    if (may_be_stuck && !task.waiting_reason().empty() && task.waiting_reason() != reason) {
       reason = task.waiting_reason();
       context.Note(fmt::format("task {} is waiting: {}", task.task_id(), Printable(reason)));
     }
@@ -204,7 +207,7 @@ class Tail {
 
  private:
   absl::Status Look(const v1::Task& task) {
-    absl::Status lines = PrintLines();
+    absl::Status lines = IsUnrelayed(task) ? absl::OkStatus() : PrintLines();
     // The broker is on its way out: the next wait tells, and the lines come later.
     if (!lines.ok() && ExitCodeOf(lines) != kExitUnavailable) return lines;
     std::string state = StateWord(task.state());

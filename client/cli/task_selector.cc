@@ -6,6 +6,7 @@
 #include "client/lookup/keys.h"
 #include "common/random.h"
 #include "common/status_details.h"
+#include "common/task_id.h"
 
 namespace penstock::cli {
 namespace {
@@ -40,6 +41,12 @@ void AddSingleTaskSelector(CLI::App& command, TaskSelector* out, const std::stri
   const auto add = [out](const std::string& id) { out->ids.push_back(id); };
   AddText(command, name, add, name, "The " + absl::AsciiStrToLower(name) + " ID");
   AddLookupOptions(command, out);
+}
+
+bool MayNameTask(const std::string& text) {
+  const bool may_be_uuid = (text.size() == 32 || text.size() == 36) &&
+                           text.find_first_not_of("0123456789abcdefABCDEF-") == std::string::npos;
+  return may_be_uuid || TaskId::Parse(text).has_value();
 }
 
 absl::Status CheckSelector(const TaskSelector& selector) {

@@ -47,6 +47,9 @@ absl::StatusOr<int> CancelByKey(
     CommandContext& context, const TaskSelector& selector, v1::CancelTaskRequest request,
     const std::function<std::string(const v1::CancelTaskRequest&, const v1::CancelTaskResponse&)>& say);
 
+// Whether the text has the form of a task ID or of an outbox row's uid.
+bool MayNameTask(const std::string& text);
+
 }  // namespace penstock::cli
 
 #endif  // PENSTOCK_CLIENT_CLI_TASK_SELECTOR_H_

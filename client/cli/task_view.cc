@@ -272,7 +272,8 @@ void AddFileFacts(const v1::Task& task, Facts* facts) {
   for (const v1::TaskFile& file : task.spec().files()) add("input", file);
   for (const v1::TaskFile& file : task.files()) add("output", file);
   if (task.files().empty() && task.spec().files().empty()) return;
-  facts->Add("files", fmt::format("penstock task download {} NAME", task.task_id()));
+  facts->Add("files",
+             fmt::format("penstock task download {} NAME{}", task.task_id(), task.files().empty() ? " --input" : ""));
 }
 
 std::string RetryAdvice(const std::string& id, const v1::ExplainTaskResponse& explain) {

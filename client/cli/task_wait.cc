@@ -98,6 +98,9 @@ absl::StatusOr<std::string> ChooseResultTask(CommandContext& context, const std:
 
 }  // namespace
 
+// The broker shows the row's UUID in place of the ID.
+bool IsUnrelayed(const v1::Task& task) { return task.task_id().size() >= 32; }
+
 absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::string& id, absl::Duration deadline,
                                            absl::Duration every,
                                            const std::function<absl::Status(const v1::Task&)>& look,
@@ -131,10 +134,16 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
       absl::SleepFor(std::clamp(deadline - ElapsedNow(), absl::ZeroDuration(), kRetryDelay));
     }
     if (ElapsedNow() >= deadline) {
+      const std::string timeout = penstock::FormatDuration(context.globals.timeout.value_or(absl::ZeroDuration()));
+      if (response.ok() && IsUnrelayed(response->task())) {
+        return absl::DeadlineExceededError(
+            fmt::format("no outbox row with the uid {} was relayed within {}; check that its transaction has committed "
+                        "and that penstock-relay is running",
+                        id, timeout));
+      }
       return absl::DeadlineExceededError(
-          fmt::format("task {} did not finish within {} and is still {}{}; see penstock task get {}", id,
-                      penstock::FormatDuration(context.globals.timeout.value_or(absl::ZeroDuration())), state,
-                      response.ok() ? MissingWorkerText(*broker, id) : "", id));
+          fmt::format("task {} did not finish within {} and is still {}{}; see penstock task get {}", id, timeout,
+                      state, response.ok() ? MissingWorkerText(*broker, id) : "", id));
     }
   }
 }
@@ -168,7 +177,9 @@ bool BatchWait::Fetch(size_t first) {
     std::optional<v1::Task>& task = known_[positions[entry.index()]];
     if (entry.has_task()) task = std::move(*entry.mutable_task());
   }
-  return known_.size() > known_before;
+  const bool found = known_.size() > known_before;
+  enabled_ = found || ElapsedNow() < deadline_;  // otherwise each unfinished task would ask about all the others
+  return found;
 }
 
 int ReportOutcome(CommandContext& context, const v1::Task& task) {

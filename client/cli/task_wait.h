@@ -22,6 +22,9 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
                                            const std::function<absl::Status(const v1::Task&)>& look = nullptr,
                                            bool until_failure = false);
 
+// Whether a wait shows an outbox row that has no task, and therefore no ID, log or explanation.
+bool IsUnrelayed(const v1::Task& task);
+
 // Waits for several tasks with few calls. It leaves slow tasks and errors to WaitUntilFinished, which explains them.
 class BatchWait {
  public:

@@ -20,10 +20,10 @@ using Attachments = std::map<std::string, FileSource>;
 
 void AddAttachOption(CLI::App& command, std::vector<std::string>* out);
 
-// Parses the values of --attach, and checks that their files can be read. `stdin_taken`: another argument reads
-// standard input.
+// Parses the values of --attach, and checks that their files can be read. `payload` is the positional argument.
+// `stdin_taken`: another argument reads standard input.
 absl::StatusOr<Attachments> ParseAttachments(const CommandContext& context, const std::vector<std::string>& values,
-                                             bool stdin_taken);
+                                             const std::string& payload, bool stdin_taken);
 
 // Uploads the files, if any, and enqueues the task with them.
 absl::StatusOr<v1::EnqueueResponse> EnqueueWithFiles(CommandContext& context, v1::EnqueueRequest* request,

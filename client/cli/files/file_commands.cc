@@ -8,6 +8,8 @@
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/files/attach.h"
+#include "client/cli/files/deferred_signals.h"
+#include "client/files/local.h"
 #include "fmt/format.h"
 #include "penstock/v1/file_service.grpc.pb.h"
 
@@ -73,14 +75,27 @@ absl::Status DownloadTaskFile(CommandContext& context, const DownloadArguments& 
   ASSIGN_OR_RETURN(const std::string id, SelectTask(context, selector));
   ASSIGN_OR_RETURN(const std::unique_ptr<Client> client, ConnectForTransfer(context));
   const FileOptions options{.input = arguments.input};
-  if (!arguments.out.empty()) {
-    RETURN_IF_ERROR(client->DownloadTo(id, *name, arguments.out, options));
+  if (!arguments.out.empty() && arguments.out != "-") {
+    const DeferredSignals signals;
+    absl::Status downloaded;
+    const absl::Status saved = file_transfer::WriteToPath(arguments.out, [&](const FileSink& sink) {
+      const FileSink save = [&sink](std::string_view data) -> absl::Status {
+        RETURN_IF_ERROR(DeferredSignals::Check());
+        return sink(data);
+      };
+      downloaded = client->Download(id, *name, save, options);
+      return downloaded;
+    });
+    RETURN_IF_ERROR(downloaded);
+    if (!saved.ok()) return absl::UnknownError(saved.message());  // its exit code must not describe the task
     context.Note(fmt::format("wrote {} to {}", Printable(*name), arguments.out));
     return absl::OkStatus();
   }
   DownloadPrinter printer(context.console, *name);
   const FileSink print = [&printer](std::string_view data) { return printer.Write(data); };
-  RETURN_IF_ERROR(client->Download(id, *name, print, options));
+  const absl::Status printed = client->Download(id, *name, print, options);
+  if (!context.console.out) return absl::OkStatus();  // RunCli reports it
+  RETURN_IF_ERROR(printed);
   return printer.Finish();
 }
 
@@ -90,6 +105,12 @@ struct TaskLinkArguments {
 };
 
 absl::StatusOr<int> CreateTaskLinks(CommandContext& context, const TaskLinkArguments& arguments) {
+  // These are the arguments of `task download`.
+  const std::vector<std::string>& ids = arguments.tasks.ids;
+  if (ids.size() == 2 && arguments.request.name().empty() && !MayNameTask(ids[1])) {
+    return absl::InvalidArgumentError(
+        fmt::format("invalid task ID '{}'; to link to a file, use --file NAME", Printable(ids[1])));
+  }
   return ForEachTask(context, arguments.tasks, [&](const std::string& id) -> absl::Status {
     if (arguments.request.name().empty()) {
       v1::CreateResultLinkRequest request;
@@ -114,7 +135,7 @@ void AddTaskDownloadCommand(const CommandGroup& group) {
                                         DownloadTaskFile);
   AddSingleTaskSelector(command, &arguments.task);
   AddText(command, "NAME", &arguments.name, "NAME", "File name (required)");
-  command.add_flag("--input", arguments.input, "Use the input file even if an output has the same name");
+  command.add_flag("--input", arguments.input, "Select an input file instead of an output");
   AddText(command, "--out", &arguments.out, "FILE", "Write to this file instead of standard output");
 }
 
@@ -128,8 +149,7 @@ void AddTaskLinkCommand(const CommandGroup& group) {
   AddField(command, request, "--for DURATION", "lifetime", "Expire the URLs after this long, at most 30d [24h]", 1);
   AddField(command, request, "--file NAME", "name", "Link to the task's file with this name instead of its result")
       ->check(RejectEmpty);
-  AddField(command, request, "--input", "input", "Use the input file even if an output has the same name")
-      ->needs("--file");
+  AddField(command, request, "--input", "input", "Select an input file instead of an output")->needs("--file");
 }
 
 }  // namespace penstock::cli

@@ -43,7 +43,8 @@ absl::Status Validate(CommandContext& context, const Definition& definition) {
 
 absl::StatusOr<int> Run(CommandContext& context, const RunArguments& arguments) {
   const bool stdin_taken = arguments.definition_file == "-" || arguments.file == "-";
-  ASSIGN_OR_RETURN(Attachments files, ParseAttachments(context, arguments.attachments, stdin_taken));
+  ASSIGN_OR_RETURN(Attachments files,
+                   ParseAttachments(context, arguments.attachments, arguments.spec.payload(), stdin_taken));
   ASSIGN_OR_RETURN(Definition definition, LoadDefinition(context, arguments.definition_file, arguments));
   if (arguments.dry_run) {
     RETURN_IF_ERROR(Validate(context, definition));

@@ -4,6 +4,7 @@
 import os
 import pty
 import shlex
+import signal
 import subprocess
 import urllib.request
 import uuid
@@ -12,7 +13,7 @@ from harness.broker import b64
 from harness.cli import CliCase
 from harness.paths import BIN
 from harness.tiers import main
-from harness.waiting import LIMIT
+from harness.waiting import LIMIT, until
 
 # Its three-byte characters cross the borders of parts.
 LARGE = "€" * 800_000
@@ -42,21 +43,26 @@ class Files(FilesCase):
         task = self.out(f"enqueue QUEUE t --unique-key k {options}", stdin=LARGE.encode())
         contents = {"rows.csv": "a,b", "x=y": "an existing path", "renamed": "a,b", "piped": LARGE}
         for name, content in contents.items():
-            self.assertTrue(self.run_line(f"task download {task} {name}")[0] == content, name)
+            self.assertTrue(self.run_line(f"task download {task} {name} --input")[0] == content, name)
         self.assertRegex(self.out(f"task get {task}"), r"input +rows\.csv, 3 B of text/csv")
         self.assertEqual(self.out("task download -q QUEUE --unique-key k renamed --input"), "a,b")
-        self.out(f"task download {task} piped --out saved")
+        self.out(f"task download {task} piped --input --out saved")
         self.assertTrue((self.b.folder / "saved").read_text() == LARGE)
-        self.out(f"task download {task} report.html --out absent", 6)
+        self.out(f"task download {task} rows.csv --out absent", 6)
         self.assertFalse((self.b.folder / "absent").exists())
+        self.assertEqual(self.out(f"task download {task} rows.csv --input --out -"), "a,b")
+        self.assertIn("Is a directory", self.err(f"task download {task} rows.csv --input --out .", 1))
+        self.assertIn("cannot write absent/file", self.err(f"task download {task} rows.csv --input --out absent/file", 1))
         self.assertIn("NAME is required", self.err(f"task download {task}", 2))
 
     def test_mistakes_store_nothing(self) -> None:
         self.out("queue create QUEUE")
         self.write("a", "x")
+        self.write("b", "x")
         for options, problem in {
             "--attach a --attach missing": "cannot read missing",
             "--attach a --attach ./a": "two files have the name a",
+            "--attach a b": "repeat --attach",
             "--attach -": "NAME=-",
             "--attach n=- --file -": "only one argument",
             "--attach ..=a": "not a file name",
@@ -68,13 +74,33 @@ class Files(FilesCase):
         stats = self.cli_json("queue", "get", self.queue)["stats"]
         self.assertEqual((int(stats["enqueued_total"]), int(stats["stored_bytes"])), (0, 0))
 
+    def test_a_signal_aborts_the_uploads(self) -> None:
+        def stored() -> int:
+            return int(self.cli_json("queue", "get", self.queue)["stats"]["stored_bytes"])
+
+        self.out("queue create QUEUE")
+        self.write("a", LARGE)
+        files = ["--attach", str(self.b.folder / "a"), "--attach", "b=-"]
+        command = [str(BIN / "penstock"), "enqueue", self.queue, "t", *files]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, env=self.environment()) as run:
+            until(stored)
+            run.send_signal(signal.SIGTERM)
+            self.assertEqual(run.wait(LIMIT), -signal.SIGTERM)
+        until(lambda: stored() == 0)
+
+    def test_the_payload_may_name_an_attached_file(self) -> None:
+        self.write("a", "x")
+        for attachment in "a", "renamed=a", "a=-":
+            task = self.out(f"enqueue QUEUE t --attach {attachment} a")
+            self.assertEqual(self.out(f"task payload {task} --out -"), "a")
+
     def test_a_terminal_gets_only_text(self) -> None:
         self.write("text", LARGE)
         task = self.out("enqueue QUEUE t --attach text --attach binary=-", stdin=b"\x1b]0;title\x07")
         for name, code, expected in ("text", 0, LARGE + "\r\n"), ("binary", 2, ""):
             ours, theirs = pty.openpty()
             self.addCleanup(os.close, ours)
-            command = [str(BIN / "penstock"), "task", "download", task, name]
+            command = [str(BIN / "penstock"), "task", "download", task, name, "--input"]
             with subprocess.Popen(command, stdout=theirs, stderr=subprocess.DEVNULL, env=self.environment()) as run:
                 os.close(theirs)
                 shown = subprocess.run(["cat"], stdin=ours, capture_output=True, timeout=LIMIT, check=False).stdout
@@ -85,6 +111,9 @@ class Files(FilesCase):
         task = self.out("enqueue QUEUE t --attach in.txt=-", stdin=b"linked")
         with urllib.request.urlopen(self.out(f"task link {task} --file in.txt --input"), timeout=LIMIT) as response:
             self.assertEqual(response.read(), b"linked")
+        out, err = self.run_line(f"task link {task} in.txt", 2)
+        self.assertEqual(out, "")
+        self.assertIn("use --file NAME", err)
 
     def test_a_workflow_passes_its_files_to_steps(self) -> None:
         steps = "first: {type: t, files_from: $input}, last: {type: t, files_from: [first], when: always}"
@@ -94,7 +123,7 @@ class Files(FilesCase):
         with self.b.worker(self.queue) as work:
             work.say({"credit": 1})
             step = next(frame["deliveries"][0] for frame in work if "deliveries" in frame)
-            self.assertEqual(self.out(f"task download {step['taskId']} in.txt"), "rows")
+            self.assertEqual(self.out(f"task download {step['taskId']} in.txt --input"), "rows")
 
 
 class ManyTasks(FilesCase):
@@ -119,6 +148,17 @@ class ManyTasks(FilesCase):
         self.assertEqual(self.out(f"task result {kept}"), "ok")
         self.assertIn("completed", self.out(f"task get {kept}"))
         self.assertRegex(self.out(f"task wait {kept} {cancelled}", 7), "(?s)completed.*cancelled")
+
+    def test_a_wait_or_tail_that_times_out_before_the_relay_says_so(self) -> None:
+        for command in "wait", "tail":
+            self.assertIn("penstock-relay is running", self.err(f"task {command} {uuid.uuid4()} --timeout 1s", 5))
+
+    def test_a_bulk_job_reads_uids(self) -> None:
+        uids = [str(uuid.uuid4()), uuid.uuid4().hex.upper(), str(uuid.uuid4())]
+        rows = [{"queue": self.queue, "type": "t"}] * 3
+        self.b.web("AdvanceCursor", {"queue": self.queue, "name": "outbox", "tasks": rows, "uids": uids})
+        listed = "\n".join(uids[:2]).encode()
+        self.assertIn("2 cancelled", self.out("bulk cancel -q QUEUE --ids-from - --yes", stdin=listed))
 
     def test_groups_are_shown_by_backlog_and_listed_across_queues(self) -> None:
         self.out("enqueue QUEUE t --group small")

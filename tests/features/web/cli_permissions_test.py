@@ -76,9 +76,9 @@ submit> task wait {done} => completed
 submit> task result {done} => private-text
 submit> task result {done} --wait => private-text
 task link {done}
-task link {attached} --file note
-task download {attached} note => private-text
-submit> task download {attached} note => private-text
+task link {attached} --file note --input
+task download {attached} note --input => private-text
+submit> task download {attached} note --input => private-text
 enqueue mail t --delay 1h --attach note=-
 task stream {done}
 task stream {done} --link
