@@ -18,7 +18,7 @@ tasks = penstock.Handlers("selection")
 
 @tasks.task
 def redact(context: Context, fail: bool = False) -> File:
-    redacted = context.attach("doc", b"redacted")
+    redacted = context.attach("doc", b"redacted", "text/x-redacted")
     if fail:
         raise penstock.Reject
     return redacted
@@ -26,6 +26,7 @@ def redact(context: Context, fail: bool = False) -> File:
 
 @tasks.task
 def read(context: Context, file: File) -> bytes:
+    assert context.open(file).file == context.download(file, io.BytesIO()) == file
     return context.open(file).read()
 
 

@@ -37,9 +37,12 @@ class Download:
         self._accept(0, first.data)
 
     @classmethod
-    async def open(cls, channel: Channel, request: pb.ReadFileRequest) -> Download:
+    async def open(cls, channel: Channel, request: pb.ReadFileRequest, content_type: str = "") -> Download:
+        """`content_type` is that of a handle, because the broker can only guess it for a file of another task."""
         request.length = PART_SIZE
-        return cls(channel, request.task_id, pb.ReadFileResponse.FromString(await channel.call("ReadFile", request)))
+        first = pb.ReadFileResponse.FromString(await channel.call("ReadFile", request))
+        first.file.content_type = content_type or first.file.content_type
+        return cls(channel, request.task_id, first)
 
     def close(self) -> None:
         while self._ahead:
@@ -100,9 +103,9 @@ class Download:
                 os.remove(temporary)
 
 
-async def save(channel: Channel, request: pb.ReadFileRequest, destination: Destination) -> File:
+async def save(channel: Channel, request: pb.ReadFileRequest, destination: Destination, content_type: str = "") -> File:
     _check_destination(destination, channel.mode.is_async)
-    with contextlib.closing(await Download.open(channel, request)) as download:
+    with contextlib.closing(await Download.open(channel, request, content_type)) as download:
         if not isinstance(destination, str | os.PathLike):
             await download.write_to(destination)
         elif _is_special(destination):  # a rename would replace the device or the pipe itself

@@ -41,11 +41,12 @@ class HandlerFiles(Channel):
         return cls(context, AWAITING)
 
     async def open(self, file: str | StoredFile) -> Download:
-        return await Download.open(self, self._select(file))
+        return await Download.open(self, *self._select(file))
 
     async def download(self, file: str | StoredFile, destination: Destination) -> File:
+        request, content_type = self._select(file)
         with self._holding_outcomes():
-            return await save(self, self._select(file), destination)
+            return await save(self, request, destination, content_type)
 
     async def attach(self, name: str, content: FileSource, content_type: str | None) -> File:
         source = parse_source(name, content, content_type, "attach")
@@ -81,15 +82,18 @@ class HandlerFiles(Channel):
             self._context._open_output().flush_checkpoint().add_done_callback(lambda _: reply.resolve(b""))
             await self.receive(reply)
 
-    def _select(self, file: str | StoredFile) -> pb.ReadFileRequest:
+    def _select(self, file: str | StoredFile) -> tuple[pb.ReadFileRequest, str]:
+        """Also returns the content type."""
         if isinstance(file, str):
             inputs = self._context.files
             if file not in inputs:
                 names = ", ".join(map(repr, inputs)) or "none"
                 raise MissingFile(f"task {self._context.id} has no input file {file!r}; its inputs: {names:.1000}")
-            return pb.ReadFileRequest(task_id=self._context.id, name=file, file_id=inputs[file].file_id)
+            file = inputs[file]
         stored = to_file(file, "file")
-        return pb.ReadFileRequest(task_id=self._context.id, name=stored.name, file_id=stored.file_id)
+        return pb.ReadFileRequest(
+            task_id=self._context.id, name=stored.name, file_id=stored.file_id
+        ), stored.content_type
 
     def _body(self) -> Body | None:
         body, scheduler = enclosing_step.get(), self._context._scheduler
