@@ -52,7 +52,7 @@ class Files(FilesCase):
         self.assertFalse((self.b.folder / "absent").exists())
         self.assertEqual(self.out(f"task download {task} rows.csv --input --out -"), "a,b")
         self.assertIn("Is a directory", self.err(f"task download {task} rows.csv --input --out .", 1))
-        self.assertIn("cannot write absent/file", self.err(f"task download {task} rows.csv --input --out absent/file", 1))
+        self.assertIn("cannot write absent/a", self.err(f"task download {task} rows.csv --input --out absent/a", 1))
         self.assertIn("NAME is required", self.err(f"task download {task}", 2))
 
     def test_mistakes_store_nothing(self) -> None:
