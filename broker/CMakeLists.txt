@@ -13,7 +13,7 @@ penstock_public(test_broker HEADERS broker/test_broker.h)
 if(PENSTOCK_BUILD_PROGRAMS)
   add_subdirectory(kubernetes)
   penstock_program(penstock-broker
-    SOURCES COLD dev_main.cc main.cc offline_main.cc
+    SOURCES rocksdb_crc32c.cc COLD dev_main.cc main.cc offline_main.cc
     DEPENDS penstock_kubernetes penstock_offline penstock_oidc_backend penstock_server)
   penstock_jemalloc(penstock-broker allocator.cc)
 endif()
