@@ -9,6 +9,8 @@ namespace {
 
 // Batches that may wait while one is written.
 constexpr size_t kWaitingMax = 1;
+// From this size on, a commit's time depends mostly on its bytes.
+constexpr size_t kLargeCommitBytes = 256 << 10;
 
 }  // namespace
 
@@ -78,6 +80,7 @@ void CommitPipeline::OnWritten(const CommitWriter::Written& written, size_t byte
       ++stats_.latency_counts[static_cast<size_t>(bound - kCommitLatencyBounds.begin())];
       ++committed_.count;
       committed_.took += written.latency;
+      if (bytes >= kLargeCommitBytes) committed_.time_per_mib = written.latency * (0x1p20 / static_cast<double>(bytes));
     }
   }
   if (idle) on_idle_();

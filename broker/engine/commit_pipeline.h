@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <optional>
 #include <thread>
 
 #include "absl/status/status.h"
@@ -50,6 +51,7 @@ class CommitPipeline {
   struct Committed {
     int count = 0;
     absl::Duration took;
+    std::optional<absl::Duration> time_per_mib;  // of the latest large one
   };
   Committed TakeCommitted();
 

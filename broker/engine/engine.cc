@@ -110,6 +110,7 @@ void Engine::Run() {
     const CommitPipeline::Committed committed = pipeline_.TakeCommitted();
     for (int i = 0; i < committed.count; ++i) core_->Committed();
     pace_.OnCommits(committed.count, committed.took);
+    if (committed.time_per_mib) mailbox_.OnLargeCommit(*committed.time_per_mib);
     if (!taken.commands.empty()) pace_.OnTurn(taken.worker_commands > 0);
     enqueue_window_ = pace_.tasks();
     if (stop_dispatch_ && !dispatch_stopped) {

@@ -88,6 +88,9 @@ absl::Status Mailbox::Check(Class of, size_t bytes, absl::Duration patience) con
     return Refusal(room < limits_.bytes ? "limits.mailbox_wait" : "limits.mailbox",
                    static_cast<double>(bytes_ + bytes) - static_cast<double>(room) / 2);
   }
+  // Uploads alone never fill the mailbox so far that enqueues have to wait.
+  if (of == kUploads && lanes_[kUploads].bytes >= room / 3)
+    return Refusal("limits.mailbox", static_cast<double>(bytes));
   // Half of the caller's time is for the command's own commit and the way back.
   const double rate = patience == absl::InfiniteDuration() ? 0 : RateNow();
   if (rate > 0) {
@@ -125,7 +128,21 @@ absl::Status Mailbox::Put(Command&& command, size_t bytes, absl::Duration patien
   return absl::OkStatus();
 }
 
-bool Mailbox::Ready() const { return woken_ || (count_ > 0 && (!held_ || bytes_ >= limits_.held_bytes)); }
+bool Mailbox::Ready() const { return woken_ || (HasAvailable(1) && (!held_ || HasAvailable(limits_.held_bytes))); }
+
+void Mailbox::OnLargeCommit(absl::Duration time_per_mib) {
+  MutexLock lock(mu_);
+  upload_pace_.OnLargeCommit(time_per_mib);
+}
+
+absl::Duration Mailbox::PauseUploads() {
+  uploads_paused_ = false;
+  const size_t uploads = lanes_[kUploads].items.size();
+  if (uploads == 0 || !closed_.ok()) return absl::InfiniteDuration();
+  const absl::Duration pause = upload_pace_.due(/*others_wait=*/count_ > uploads) - ElapsedNow();
+  uploads_paused_ = pause > absl::ZeroDuration();
+  return uploads_paused_ ? pause : absl::InfiniteDuration();
+}
 
 void Mailbox::Hold() {
   MutexLock lock(mu_);
@@ -178,22 +195,27 @@ Mailbox::Taken Mailbox::Take(absl::Duration timeout, size_t bytes) {
   std::vector<std::function<void()>> room;
   {
     MutexLock lock(mu_);
+    timeout = std::min(timeout, PauseUploads());
     if (!Ready() && timeout > absl::ZeroDuration()) {
       sleeping_ = true;
       while (sleeping_) {
         if (!changed_.WaitFor(mu_, timeout)) break;  // the engine looks at its clock again; too early does no harm
       }
       sleeping_ = false;
+      PauseUploads();
     }
     woken_ = false;
     // With nothing to take there is nothing to measure.
-    const absl::Duration now = count_ > 0 ? ElapsedNow() : absl::ZeroDuration();
-    const bool any = count_ > 0;
+    const bool any = HasAvailable(1);
+    const absl::Duration now = any ? ElapsedNow() : absl::ZeroDuration();
+    const size_t classes = uploads_paused_ ? kUploads : kClasses;
+    const size_t upload_bytes = lanes_[kUploads].bytes;
+    const bool has_others = bytes_ > upload_bytes;
     size_t got = 0;
     for (const bool keeping : {true, false}) {
-      for (size_t of = 0; of < kClasses; ++of) {
+      for (size_t of = 0; of < classes; ++of) {
         size_t share = bytes;
-        for (size_t after = of + 1; keeping && after < kClasses; ++after) {
+        for (size_t after = of + 1; keeping && after < classes; ++after) {
           if (!lanes_[after].items.empty()) share -= bytes / 8;
         }
         // A large command of one class must not use up what is kept for the others.
@@ -201,7 +223,10 @@ Mailbox::Taken Mailbox::Take(absl::Duration timeout, size_t bytes) {
         while (!lanes_[of].items.empty() && got < end) TakeFront(static_cast<Class>(of), now, &got, &taken);
       }
     }
-    if (any) rate_.Taken(now, got, count_ > 0);
+    if (any) {
+      rate_.Taken(now, got, HasAvailable(1));
+      upload_pace_.OnTaken(now, upload_bytes - lanes_[kUploads].bytes, has_others);
+    }
     if (HasRoom()) room.swap(room_);
   }
   for (auto& call : room) call();

@@ -14,6 +14,7 @@
 #include "broker/core/command.h"
 #include "broker/core/effects.h"
 #include "broker/engine/drain_rate.h"
+#include "broker/engine/upload_pace.h"
 #include "common/clock.h"
 #include "common/mutex.h"
 
@@ -32,8 +33,8 @@ struct MailboxLimits {
 };
 
 // Commands on their way to the engine: many threads put, one takes all at once. What workers say goes first (it ends
-// work), then what operators and askers want, then enqueues (they bring more); each class in its order. Bounded in
-// bytes, in commands and in the time that what waits takes.
+// work), then what operators and askers want, then enqueues (they bring more), then uploads (see UploadPace); each
+// class in its order. Bounded in bytes, in commands and in the time that what waits takes.
 class Mailbox {
  public:
   Mailbox(const MailboxLimits& limits, const Clock& clock) : limits_(limits), clock_(clock) {}
@@ -63,6 +64,7 @@ class Mailbox {
   // commit of many costs far less than several of a few. From held_bytes on it is worth more to apply them meanwhile.
   void Hold();
   void Release();
+  void OnLargeCommit(absl::Duration time_per_mib);
   // Ends a Take.
   void Wake();
   // Takes no more commands. Those that are in it can still be taken.
@@ -91,6 +93,11 @@ class Mailbox {
   absl::Status Refusal(std::string_view limit, double bytes_too_many) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   bool HasRoom() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void TakeFront(Class of, absl::Duration now, size_t* got, Taken* taken) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Sets uploads_paused_, and returns the length of the pause, or infinity if there is none.
+  absl::Duration PauseUploads() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  bool HasAvailable(size_t bytes) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    return bytes_ - (uploads_paused_ ? lanes_[kUploads].bytes : 0) >= bytes;
+  }
   // There is something that the engine should be woken for.
   bool Ready() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   absl::Duration ElapsedNow() const { return clock_.Read().elapsed; }
@@ -105,6 +112,8 @@ class Mailbox {
   size_t bytes_ ABSL_GUARDED_BY(mu_) = 0;  // of all lanes
   size_t count_ ABSL_GUARDED_BY(mu_) = 0;
   DrainRate rate_ ABSL_GUARDED_BY(mu_);
+  UploadPace upload_pace_ ABSL_GUARDED_BY(mu_);
+  bool uploads_paused_ ABSL_GUARDED_BY(mu_) = false;
   uint64_t worker_put_count_ ABSL_GUARDED_BY(mu_) = 0;
   mutable uint64_t refusals_ ABSL_GUARDED_BY(mu_) = 0;
   bool sleeping_ ABSL_GUARDED_BY(mu_) = false;

@@ -11,7 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from bench_broker import Broker
 
 SIZE = 100_000_000
-SMALL_TASKS = ("enqueue", "--callers", 8, "--tasks", 4000, "--force")
+SERIES = 10
+SMALL_TASKS = ("enqueue", "--callers", 8, "--tasks", 20000, "--force")
 
 
 def seconds(action):
@@ -33,14 +34,18 @@ def measure(programs):
         def small_rate():
             return broker.bench(*SMALL_TASKS)["tasks_per_second"]
 
-        dd_time = seconds(lambda: subprocess.run(copy, check=True))
+        # The fastest of a series, because a virtual machine is several times slower with memory that it has not used yet.
+        dd_time = min(seconds(lambda: subprocess.run(copy, check=True)) for _ in range(SERIES))
         written = broker.written()
-        upload_time = seconds(upload)
+        upload()
         written = broker.written() - written
         # A restart flushes what is still in memory, so that this counts too.
         broker.stop()
         broker.start()
         written += broker.written()
+        earlier = broker.written()
+        upload_time = min(seconds(upload) for _ in range(SERIES))
+        series_written = broker.written() - earlier
         alone = small_rate()
         with ThreadPoolExecutor(1) as pool:
             beside = pool.submit(small_rate)
@@ -51,6 +56,7 @@ def measure(programs):
             "upload, MB/s": SIZE / upload_time / 1e6,
             "upload / dd": dd_time / upload_time,
             "bytes written per byte": written / SIZE,
+            f"bytes written per byte, {SERIES} more files": series_written / (SERIES * SIZE),
             "small tasks beside uploads / alone": beside.result() / alone,
         }
 
@@ -59,7 +65,7 @@ def main(programs, count="5"):
     rounds = [measure(programs) for _ in range(int(count))]
     for name in rounds[0]:
         values = [figures[name] for figures in rounds]
-        print(f"{name:36} {statistics.median(values):7.2f}  ({min(values):.2f} to {max(values):.2f})")
+        print(f"{name:40} {statistics.median(values):7.2f}  ({min(values):.2f} to {max(values):.2f})")
 
 
 if __name__ == "__main__":

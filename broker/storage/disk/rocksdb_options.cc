@@ -258,10 +258,16 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   history_table.filter_policy = bloom;
   add(history, history_table);
 
-  // kFiles: large chunks under growing keys, so that flushed files move down without being rewritten. Most large files
-  // are compressed already. Reads bypass the cache, which one download would otherwise empty.
+  // kFiles: large chunks under growing keys. Most large files are compressed already. Reads bypass the cache, which
+  // one download would otherwise empty.
   rocksdb::ColumnFamilyOptions files = BaseFamily(small);
   files.bottommost_compression = rocksdb::kNoCompression;
+  // RocksDB 7.8 rewrites each file once when it reaches the last level. Content that is deleted in level 0 avoids that.
+  files.level0_file_num_compaction_trigger = 12;
+  files.level0_slowdown_writes_trigger = 24;
+  files.level0_stop_writes_trigger = 36;
+  // The envelope of each chunk has a checksum already.
+  files.memtable_protection_bytes_per_key = 0;
   files.max_compaction_bytes = blocks.max_compaction_bytes;
   files.target_file_size_base = blocks.target_file_size_base;
   files.memtable_prefix_bloom_size_ratio = blocks.memtable_prefix_bloom_size_ratio;

@@ -35,7 +35,10 @@ Command Input(uint64_t stream) {
   return input;
 }
 
+Command Upload(uint64_t ticket) { return files::UploadCommand{Ticket(ticket)}; }
+
 uint64_t NumberOf(const Command& command) {
+  if (const auto* upload = std::get_if<files::UploadCommand>(&command)) return upload->ticket.value();
   if (const auto* enqueue = std::get_if<EnqueueCommand>(&command)) return enqueue->ticket.value();
   if (const auto* input = std::get_if<SessionInput>(&command)) return input->stream.value();
   return std::get<StatusCommand>(command).ticket.value();
@@ -65,6 +68,67 @@ TEST(MailboxTest, WorkersGoFirstThenOperatorsThenEnqueuesEachInTheirOrder) {
   }
   EXPECT_THAT(TakeNow(mailbox), ElementsAre(3, 6, 9, 2, 5, 8, 1, 4, 7));
   EXPECT_THAT(TakeNow(mailbox), IsEmpty());
+}
+
+TEST(MailboxTest, UploadsLeaveRoomForEnqueues) {
+  Mailbox mailbox({.bytes = kMax}, SystemClock());
+  absl::Status status;
+  while (status.ok()) status = mailbox.Put(Upload(1), 500);
+  EXPECT_TRUE(RetryAfterOf(status).has_value());
+  bool has_room = false;
+  mailbox.WhenRoom([&] { has_room = true; });
+  EXPECT_TRUE(has_room);
+  EXPECT_TRUE(mailbox.Put(Enqueue(2), 1'000).ok());
+  mailbox.Close(absl::UnavailableError("closed"));  // while `has_room` exists
+}
+
+// Each upload has 1 MiB, whose commit takes 10 ms.
+class UploadPaceTest : public ::testing::Test {
+ protected:
+  static constexpr size_t kMib = 1 << 20;
+
+  void SetUp() override {
+    mailbox_.OnLargeCommit(absl::Milliseconds(10));
+    for (uint64_t ticket = 1; ticket <= 3; ++ticket) ASSERT_TRUE(mailbox_.Put(Upload(ticket), kMib).ok());
+    ASSERT_THAT(TakeNow(mailbox_, kMib), ElementsAre(1));
+  }
+
+  std::vector<uint64_t> TakeWithEnqueue() {
+    EXPECT_TRUE(mailbox_.Put(Enqueue(9), 10).ok());
+    return TakeNow(mailbox_, kMib);
+  }
+
+  ManualClock clock_;
+  Mailbox mailbox_{{}, clock_};
+};
+
+TEST_F(UploadPaceTest, UploadsAloneNeverWait) { EXPECT_THAT(TakeNow(mailbox_, kMib), ElementsAre(2)); }
+
+TEST_F(UploadPaceTest, UploadsGetAShareOfABusyEngine) {
+  for (int i = 0; i < 10; ++i) {
+    EXPECT_THAT(TakeWithEnqueue(), ElementsAre(9));
+    clock_.Advance(absl::Milliseconds(2));
+    EXPECT_THAT(TakeNow(mailbox_, kMib), IsEmpty());
+  }
+  clock_.Advance(absl::Milliseconds(200));
+  EXPECT_THAT(TakeWithEnqueue(), ElementsAre(9, 2));
+}
+
+TEST_F(UploadPaceTest, UploadsResumeSoonAfterTheLastOtherCommand) {
+  EXPECT_THAT(TakeWithEnqueue(), ElementsAre(9));
+  clock_.Advance(absl::Milliseconds(5));
+  EXPECT_THAT(TakeNow(mailbox_, kMib), ElementsAre(2));
+}
+
+TEST_F(UploadPaceTest, APauseEndsTheWaitOfTheEngine) {
+  EXPECT_THAT(TakeWithEnqueue(), ElementsAre(9));
+  EXPECT_THAT(mailbox_.Take(absl::InfiniteDuration(), kMib).commands, IsEmpty());
+}
+
+TEST_F(UploadPaceTest, AClosedMailboxHoldsNothingBack) {
+  EXPECT_THAT(TakeWithEnqueue(), ElementsAre(9));
+  mailbox_.Close(absl::UnavailableError("closed"));
+  EXPECT_THAT(TakeNow(mailbox_), ElementsAre(2, 3));
 }
 
 TEST(MailboxTest, AnEighthOfABatchIsKeptForEachClassThatHasToWait) {
