@@ -42,15 +42,15 @@ const v1::TaskFile* Select(const FileList& candidates, const v1::ReadFileRequest
   return renamed;
 }
 
-absl::Status NoSuchFile(TaskId task, const v1::ReadFileRequest& request, const FileList& candidates,
-                        std::string_view note = "") {
+absl::Status NoSuchFile(TaskId task, const v1::ReadFileRequest& request, std::string_view kind,
+                        const FileList& candidates, std::string_view note = "") {
   constexpr size_t kListedNames = 20;
   std::vector<std::string_view> names;
   for (size_t i = 0; i < std::min(candidates.size(), kListedNames); ++i) names.emplace_back(candidates[i].name());
   if (candidates.size() > kListedNames) names.emplace_back("...");
-  const std::string_view kind = request.input() ? "input file" : "file";
   return absl::NotFoundError(fmt::format(
-      "task {} has no {} {}; {}{}", task.ToString(), kind, request.name().empty() ? "with this ID" : request.name(),
+      "task {} has no {} file {}; {}{}", task.ToString(), kind,
+      request.name().empty() ? "with this ID" : request.name(),
       names.empty() ? fmt::format("it has no {}s", kind) : fmt::format("its {}s: {}", kind, fmt::join(names, ", ")),
       note));
 }
@@ -59,43 +59,65 @@ absl::StatusOr<v1::TaskFile> FindForCaller(TaskReader& reader, const TaskSnapsho
                                            const v1::ReadFileRequest& request) {
   v1::Task task;
   RETURN_IF_ERROR(reader.Read(snapshot, {.as_failed = AsFailed::kAlways, .files = true}, &task));
-  FileList candidates;
-  if (!request.input()) candidates.assign(task.files().begin(), task.files().end());
-  for (const v1::TaskFile& input : task.spec().files()) candidates.push_back(ToTaskFile(ToReference(input)));
+  const FileList outputs(task.files().begin(), task.files().end());
+  FileList inputs;
+  for (const v1::TaskFile& input : task.spec().files()) inputs.push_back(ToTaskFile(ToReference(input)));
+  const FileList& candidates = request.input() ? inputs : outputs;
   if (const v1::TaskFile* file = Select(candidates, request)) return *file;
+  // A name alone never falls back to an input: that would serve the original of a file that is yet to be redacted.
+  const v1::TaskFile* input = Select(inputs, request);
+  if (input != nullptr && !request.file_id().empty()) return *input;
+
   const auto state = static_cast<State>(task.state());
-  if (!IsFinal(state) && !request.input() && request.file_id().empty()) {
-    return absl::FailedPreconditionError(
-        fmt::format("task {} is not finished, and has no input file {}; wait for the task before reading its outputs",
-                    snapshot.task.ToString(), request.name()));
-  }
-  std::string_view note;
+  std::string note;
   if (request.input() && (state == State::kCompleted || state == State::kCancelled) && !task.input_kept()) {
     note = ", because a finished task retains them only with keep_input";
   } else if (!request.input() && (state == State::kDead || state == State::kCancelled)) {
-    note = "; it did not complete, so it has no outputs";
+    note = ", because it did not complete";
   }
-  return NoSuchFile(snapshot.task, request, candidates, note);
+  if (input != nullptr) note += "; to read the input with this name, set the option `input`";
+  if (!IsFinal(state) && !request.input() && request.file_id().empty()) {
+    return absl::FailedPreconditionError(fmt::format(
+        "task {} is not finished; wait for it before reading its outputs{}", snapshot.task.ToString(), note));
+  }
+  return NoSuchFile(snapshot.task, request, request.input() ? "input" : "output", candidates, note);
 }
 
-absl::StatusOr<FileList> ListForWorker(const TaskReader& reader, TaskId task, char kind, std::string_view prefix) {
+absl::StatusOr<FileList> ListInputs(const TaskReader& reader, TaskId task, std::string_view prefix) {
   ASSIGN_OR_RETURN(const std::vector<StoredReference> references,
-                   ListReferences(reader.store(), reader.keys().FileReference(task, kind, prefix)));
+                   ListReferences(reader.store(), reader.keys().FileReference(task, kInputKind, prefix)));
   FileList found;
   for (const StoredReference& reference : references) found.push_back(ToTaskFile(reference.record));
   return found;
 }
 
-absl::StatusOr<v1::TaskFile> FindForWorker(const TaskReader& reader, TaskId task, const v1::ReadFileRequest& request) {
-  ASSIGN_OR_RETURN(const FileList inputs, ListForWorker(reader, task, kInputKind, ""));
-  if (const v1::TaskFile* file = Select(inputs, request)) return *file;
-  if (request.file_id().empty()) return NoSuchFile(task, request, inputs);
-  for (const char kind : {kBorrowedKind, kPendingKind}) {
-    ASSIGN_OR_RETURN(const FileList others,
-                     ListForWorker(reader, task, kind, kind == kBorrowedKind ? request.file_id() : ""));
-    if (const v1::TaskFile* file = Select(others, request)) return *file;
+// Whoever knows an ID could attach its file, so a handler may also read it.
+absl::StatusOr<v1::TaskFile> FindById(const TaskReader& reader, const v1::ReadFileRequest& request) {
+  const absl::StatusOr<FileRecord> stored =
+      GetRecord<FileRecord>(reader.store(), Family::kIndex, reader.keys().File(request.file_id()));
+  if (!absl::IsNotFound(stored.status())) RETURN_IF_ERROR(stored.status());
+  if (!stored.ok() || stored->deleting() || stored->sha256().empty()) {
+    return absl::NotFoundError(
+        fmt::format("file {} does not exist, because no task has it; a task keeps a file only if it is in its `files`",
+                    request.name().empty() ? "with this ID" : request.name()));
   }
-  return NoSuchFile(task, request, inputs, "; a handler can also read its own outputs and those of its children");
+  v1::TaskFile file;
+  file.set_name(request.name());
+  file.set_content_type(std::string(GuessContentType(request.name())));
+  file.set_size(stored->size());
+  file.set_sha256(stored->sha256());
+  file.set_file_id(request.file_id());
+  return file;
+}
+
+absl::StatusOr<v1::TaskFile> FindForWorker(const TaskReader& reader, TaskId task, const v1::ReadFileRequest& request) {
+  if (!request.name().empty()) {
+    ASSIGN_OR_RETURN(const FileList named, ListInputs(reader, task, request.name()));
+    if (const v1::TaskFile* file = Select(named, request)) return *file;
+  }
+  if (!request.file_id().empty()) return FindById(reader, request);
+  ASSIGN_OR_RETURN(const FileList inputs, ListInputs(reader, task, ""));
+  return NoSuchFile(task, request, "input", inputs);
 }
 
 absl::Status ReadPart(const TaskReader& reader, const absl::StatusOr<v1::TaskFile>& file,

@@ -20,6 +20,8 @@ namespace {
 
 constexpr size_t kPartBytes = 512 << 10;
 constexpr size_t kMaxPartBytes = 2 << 20;
+// So much of the newest content may be on disk twice, because the write-ahead logs have it too.
+constexpr uint64_t kLoggedBytes = 128 << 20;
 constexpr std::string_view kFileLimit = "limits.file";
 constexpr std::string_view kDiskLimit = "disk.watermark";
 
@@ -28,7 +30,7 @@ uint32_t PartSize(const ApiLimits& limits) {
   return static_cast<uint32_t>(std::clamp(limits.message / 2 / kChunkBytes * kChunkBytes, kChunkBytes, kPartBytes));
 }
 
-// The time comes first, so that the keys of new chunks follow those of old ones.
+// It has kFileIdDigits digits. The time comes first, so that the keys of new chunks follow those of old ones.
 std::string NewFileId(Time now) { return fmt::format("{:016x}{}", static_cast<uint64_t>(now), RandomHexId()); }
 
 absl::Status CheckUploadQueue(const std::string& queue, const ApiLimits& limits) {
@@ -37,12 +39,11 @@ absl::Status CheckUploadQueue(const std::string& queue, const ApiLimits& limits)
 }
 
 absl::Status CheckFileSize(const v1::UploadFileRequest& request, uint64_t limit) {
-  const bool by_hint = request.size_hint() > limit;
-  if (!by_hint && request.offset() <= limit && request.offset() + request.data().size() <= limit) {
+  if (request.size_hint() <= limit && request.offset() <= limit && request.offset() + request.data().size() <= limit) {
     return absl::OkStatus();
   }
-  return FieldOverLimit(by_hint ? "size_hint" : "data",
-                        fmt::format("file {} exceeds the limit of {} (limits.file); compress or split it, or raise the "
+  return FieldOverLimit("file",
+                        fmt::format("{} exceeds the limit of {} (limits.file); compress or split it, or raise the "
                                     "limit",
                                     request.name(), FormatSize(limit)),
                         kFileLimit);
@@ -72,12 +73,13 @@ absl::Status CheckDisk(Api& api, const v1::UploadFileRequest& request, absl::Dur
   if (!status.ok() || !request.file_id().empty() || request.size_hint() <= kPartBytes) return status;
   const v1::BrokerStatus broker = api.facts.Read();
   const uint64_t free = broker.disk_free_bytes();
-  if (free == 0 || free >= broker.disk_watermark_bytes() + request.size_hint()) return absl::OkStatus();
-  return LimitReached(kDiskLimit,
-                      fmt::format("cannot store file {}: it has {}, but the disk has {} free, with a watermark of {}; "
-                                  "free some space",
-                                  request.name(), FormatSize(request.size_hint()), FormatSize(free),
-                                  FormatSize(broker.disk_watermark_bytes())));
+  const uint64_t needed = request.size_hint() + std::min(request.size_hint(), kLoggedBytes);
+  if (free == 0 || free >= broker.disk_watermark_bytes() + needed) return absl::OkStatus();
+  return LimitReached(
+      kDiskLimit,
+      fmt::format("cannot store file {}: it needs {}, but the disk has {} free, with a watermark of {}; "
+                  "free some space",
+                  request.name(), FormatSize(needed), FormatSize(free), FormatSize(broker.disk_watermark_bytes())));
 }
 
 absl::StatusOr<UploadCommand> ToUpload(Api& api, const v1::UploadFileRequest& request, absl::Duration patience) {
@@ -106,8 +108,8 @@ void RefuseUpload(Api& api, const v1::UploadFileRequest& request, const absl::St
   const std::string limit = LimitOf(status);
   if (request.file_id().empty() || (limit != kFileLimit && limit != kDiskLimit)) return call.End(status);
   // If this fails too, the upload expires.
-  Ask(api.context.door, api.context.tickets, AbortCommand{{}, request.queue(), request.file_id()}, kSmallCommandBytes,
-      [status, &call](const Reply& /*aborted*/) { call.End(status); });
+  Ask(api.context.door, api.context.tickets, AbortCommand{{}, request.queue(), request.file_id(), status},
+      kSmallCommandBytes, [status, &call](const Reply& /*aborted*/) { call.End(status); });
 }
 
 template <class FileCommand>

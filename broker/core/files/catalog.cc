@@ -74,7 +74,11 @@ void Catalog::Save(std::string_view id, const FileRecord* before, const FileReco
   context_.Put(Family::kIndex, context_.keys.File(id), after);
 }
 
-void Catalog::StartDeleting(std::string_view id, const FileRecord& file) {
+void Catalog::EndUpload(std::string_view id, const FileRecord& file, const absl::Status& reason) {
+  if (!reason.ok() && !file.deleting()) {
+    if (refused_.size() == kRememberedRefusals) refused_.pop_front();
+    refused_.emplace_back(id, reason);
+  }
   FileRecord deleted = file;
   deleted.set_deleting(true);
   deleted.set_expire_time(std::min<Time>(file.expire_time(), now()));
@@ -95,7 +99,8 @@ absl::Status Catalog::CheckRoom(QueueState* queue, const UploadCommand& command,
   if (status.ok()) status = quota::CheckBytes(context_, *queue, bytes);
   if (status.ok()) return status;
   // Only a first request can succeed later.
-  return LimitReached(LimitOf(status), fmt::format("cannot store the file: {}", ToStd(status.message())),
+  const std::string_view note = RetryAfterOf(status) ? "; unused uploads count until they expire" : "";
+  return LimitReached(LimitOf(status), fmt::format("cannot store the file: {}{}", ToStd(status.message()), note),
                       command.is_first ? RetryAfterOf(status) : std::nullopt);
 }
 
@@ -113,10 +118,7 @@ absl::Status Catalog::Upload(const UploadCommand& command, QueueState* queue) {
   FileRecord file = *stored;
   RETURN_IF_ERROR(AddChunks(command, &file));
   if (absl::Status full = CheckRoom(queue, command, file.size() - stored->size()); !full.ok()) {
-    if (command.is_first) return full;
-    StartDeleting(id, *stored);
-    if (refused_.size() == kRememberedRefusals) refused_.pop_front();
-    refused_.emplace_back(id, full);
+    if (!command.is_first) EndUpload(id, *stored, full);
     return full;
   }
   uint32_t index = command.first_chunk;
@@ -136,7 +138,7 @@ absl::Status Catalog::Abort(const AbortCommand& command) {
   const QueueState* queue = context_.state.FindQueue(command.queue);
   if (queue != nullptr && file->queue_id() == queue->id.value() && file->references() == 0) {
     context_.Promise(*queue);
-    StartDeleting(command.file_id, *file);
+    EndUpload(command.file_id, *file, command.reason);
   }
   return absl::OkStatus();
 }

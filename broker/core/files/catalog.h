@@ -42,7 +42,8 @@ class Catalog {
   absl::StatusOr<FileRecord> Read(std::string_view id) const;
   // `before` is null for a new file.
   void Save(std::string_view id, const FileRecord* before, const FileRecord& after);
-  void StartDeleting(std::string_view id, const FileRecord& file);
+  // Unless `reason` is OK, later requests for the upload fail with it.
+  void EndUpload(std::string_view id, const FileRecord& file, const absl::Status& reason);
   absl::Status MissingUpload(std::string_view id) const;
   absl::Status CheckRoom(QueueState* queue, const UploadCommand& command, uint64_t bytes);
   // Deletes up to `budget` chunks, and the record after the last. Returns whether the file is gone.

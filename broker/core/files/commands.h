@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "broker/model/types.h"
 
 namespace penstock::v1 {
@@ -35,6 +36,7 @@ struct AbortCommand {
   Ticket ticket;
   std::string queue;
   std::string file_id;
+  absl::Status reason = {};  // if the broker has ended the upload: the error for its other requests
   static bool read_only() { return false; }
 };
 

@@ -22,6 +22,7 @@ using FileRecord = records::FileRecord;
 using Reference = records::FileReferenceRecord;
 
 inline constexpr size_t kChunkBytes = 64 << 10;
+inline constexpr size_t kFileIdDigits = 48;  // lowercase hexadecimal
 
 // The kinds of Keys::FileReference, with their suffixes.
 inline constexpr char kBorrowedKind = 'B';  // ID: a handler needs it for later steps, such as a child's output

@@ -1,11 +1,23 @@
 #include "broker/core/files/task_files.h"
 
+#include <algorithm>
 #include <map>
 #include <string>
 
 #include "broker/core/files/specs.h"
 
 namespace penstock::broker::files {
+
+std::set<std::string_view> FindFileIds(std::string_view result) {
+  const auto is_digit = [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); };
+  std::set<std::string_view> ids;
+  for (auto end = result.begin(); end != result.end();) {
+    const auto begin = std::find_if(end, result.end(), is_digit);
+    end = std::find_if_not(begin, result.end(), is_digit);
+    if (const std::string_view word(begin, end); word.size() == kFileIdDigits) ids.insert(word);
+  }
+  return ids;
+}
 
 absl::Status TaskFiles::Restore() {
   const auto found = [this](std::string_view /*key*/, std::string_view /*value*/) {
@@ -120,6 +132,29 @@ std::vector<v1::TaskFile> TaskFiles::OutputsOfStep(TaskId graph, uint32_t step_i
 
 void TaskFiles::SetOutputs(TaskId graph, const std::vector<v1::TaskFile>& outputs) {
   for (const v1::TaskFile& output : outputs) references_.Put(graph, kOutputKind, output.name(), ToReference(output));
+}
+
+bool TaskFiles::PublishReturned(TaskId task, std::string_view result) {
+  if (!in_use_) return false;
+  std::set<std::string_view> ids = FindFileIds(result);
+  if (ids.empty()) return false;
+  const std::vector<StoredReference> outputs = references_.List(task, kOutputKind);
+  std::map<std::string, std::vector<Reference>> by_name;
+  for (const StoredReference& output : outputs) ids.erase(output.record.file_id());
+  for (const StoredReference& input : references_.List(task, kInputKind)) {
+    if (ids.erase(input.record.file_id()) != 0) by_name[input.record.name()].push_back(input.record);
+  }
+  if (outputs.size() + ids.size() + by_name.size() > kMaxFiles) return false;
+  for (const std::string_view id : ids) {
+    for (const StoredReference& borrowed : references_.List(task, kBorrowedKind, id)) {
+      by_name[borrowed.record.name()].push_back(borrowed.record);
+    }
+  }
+  // A download by name must not be ambiguous.
+  for (const StoredReference& output : outputs) by_name.erase(output.record.name());
+  std::erase_if(by_name, [](const auto& entry) { return entry.second.size() > 1; });
+  for (const auto& [name, files] : by_name) references_.Put(task, kOutputKind, name, files.front());
+  return !by_name.empty();
 }
 
 void TaskFiles::Tick() {

@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_FILES_TASK_FILES_H_
 
 #include <cstdint>
+#include <set>
 #include <string_view>
 #include <vector>
 
@@ -11,6 +12,9 @@
 #include "broker/core/flows/env.h"
 
 namespace penstock::broker::files {
+
+// The words of a result that have the form of a file ID.
+std::set<std::string_view> FindFileIds(std::string_view result);
 
 // The entry point of task files; README.md describes the design. Specs are serialized TaskSpecs.
 class TaskFiles {
@@ -44,6 +48,10 @@ class TaskFiles {
   std::vector<v1::TaskFile> OutputsOfStep(TaskId graph, uint32_t step_id);
   // For a graph that is about to complete.
   void SetOutputs(TaskId graph, const std::vector<v1::TaskFile>& outputs);
+
+  // Follows Attachments::Publish. Adds the inputs and the children's outputs whose handles the result has, so that it
+  // never names a file that the completion deletes. Returns whether it has added any.
+  bool PublishReturned(TaskId task, std::string_view result);
 
   // The task is completed or cancelled.
   void Ended(TaskId task, bool keeps_inputs) {

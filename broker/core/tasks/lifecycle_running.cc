@@ -50,7 +50,8 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
   QueueState* queue = context_.state.FindQueue(lease->queue);
   context_.Promise(*queue);
   LoadDetails(lease);
-  if (!lease->exceptional && !lease->keep_input.value_or(queue->settings.keep_input)) {
+  const bool may_return_input = lease->has_files && !files::FindFileIds(result).empty();
+  if (!lease->exceptional && !may_return_input && !lease->keep_input.value_or(queue->settings.keep_input)) {
     if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
     if (lease->cached) result_cache::Entries(context_, *this).Fill(lease, result, content_type);
     return EndInHistory(lease, queue, worker, result, content_type, nullptr);
@@ -68,6 +69,7 @@ void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::stri
   const TaskId task = lease->task;
   QueueState* queue = context_.state.FindQueue(lease->queue);
   if (record.has_files() && !files_->attachments().Publish(task)) record.clear_files();
+  if (files_->PublishReturned(task, result)) record.mutable_files();
   if (lease->has_files && lease->keep_input.value_or(queue->settings.keep_input)) record.mutable_files();
   if (FitsHistory(record)) {
     if (!record.release().empty()) releases::Count(context_, record, releases::Change::kRemove);

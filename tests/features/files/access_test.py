@@ -28,7 +28,7 @@ class Access(FileCase):
         self.token = "worker"
         run = self.take("h")
         self.assertEqual(self.read_in(run, "in"), b"input")
-        self.refused("permission_denied", self.read, task, "in")
+        self.refused("permission_denied", self.read_input, task, "in")
         self.refused("permission_denied", self.upload, "without a lease", b"x")
         self.call("AbortUpload", queue="q", fileId="unknown")
         self.attach(run, "out", b"output")

@@ -29,7 +29,7 @@ class Api(FileCase):
         self.assertEqual(self.part(data[3 * CHUNK :], **last), file)
         self.part(bytes(CHUNK), offset=CHUNK, **upload)
         self.refused("failed_precondition", self.part, bytes(CHUNK), offset=3 * CHUNK, **upload)
-        self.assertEqual(self.read(task, "f"), data)
+        self.assertEqual(self.read_input(task, "f"), data)
         self.await_files(len(data) // UNIT)
 
     def test_ranges(self) -> None:
@@ -38,13 +38,20 @@ class Api(FileCase):
         self.assertEqual(file["contentType"], "text/html")
         task = self.start(child(files=[file, self.upload("empty", b"")]))
         self.assertEqual(self.read(task, fileId=file["fileId"], offset=CHUNK - 2, length=5), data[CHUNK - 2 :][:5])
-        self.assertEqual(self.read(task, "Report.HTML", offset=len(data)), b"")
-        self.assertEqual(self.call("ReadFile", taskId=task, name="Report.HTML", length=0), {"file": file})
-        self.assertEqual(self.read(task, "empty"), b"")
-        self.refused("out_of_range", self.read, task, "empty", offset=1)
+        self.assertEqual(self.read_input(task, "Report.HTML", offset=len(data)), b"")
+        self.assertEqual(self.call("ReadFile", taskId=task, name="Report.HTML", input=True, length=0), {"file": file})
+        self.assertEqual(self.read_input(task, "empty"), b"")
+        self.refused("out_of_range", self.read_input, task, "empty", offset=1)
         self.refused("failed_precondition", self.read, task, "other")
         self.assertIn("Report.HTML, empty", self.refused("not_found", self.read, task, "other", input=True))
         self.refused("not_found", self.read, task, fileId=self.upload("foreign", b"x")["fileId"])
+
+    def test_an_output_never_falls_back_to_the_input_with_its_name(self) -> None:
+        run = self.handler(files=[self.upload("doc", b"secret")])
+        self.assertIn("`input`", self.refused("failed_precondition", self.read, run.id, "doc"))
+        self.assertIn("`input`", self.refused("not_found", self.read, run.reject(), "doc"))
+        self.refused("not_found", self.call, "CreateFileLink", taskId=run.id, name="doc")
+        self.assertEqual(self.read_input(run.id, "doc"), b"secret")
 
     def test_an_upload_expires_or_is_aborted_unless_a_task_has_it(self) -> None:
         brief, aborted, used = (self.upload("f", content(seed), keepFor="60s") for seed in range(3))
@@ -61,13 +68,19 @@ class Api(FileCase):
         self.assertEqual(self.count("enqueuedTotal"), 1)
         self.b.advance(3600)
         self.await_files(1)
-        self.assertEqual(self.read(task, "f"), content(2))
+        self.assertEqual(self.read_input(task, "f"), content(2))
 
     def test_a_file_above_the_limit_is_deleted(self) -> None:
         self.assertIn("limits.file", self.refused("invalid_argument", self.part, sizeHint=(1 << 20) + 1))
         self.upload("fits", bytes(1 << 20), queue="other")
         self.assertIn("limits.file", self.refused("invalid_argument", self.upload, "f", bytes((1 << 20) + 1)))
         self.assertEqual(self.count("storedBytes"), 0)
+
+    def test_every_part_gets_the_error_that_ended_its_upload(self) -> None:
+        upload = {"fileId": self.part(bytes(CHUNK))["fileId"]}
+        for offset in (1 << 20, CHUNK):
+            error = self.refused("invalid_argument", self.part, bytes(CHUNK), offset=offset, **upload)
+            self.assertIn("limits.file", error)
 
     def test_invalid_files(self) -> None:
         file = self.upload("f", b"x")

@@ -15,7 +15,7 @@ class Cluster(FileCase, TaskCluster):  # type: ignore[misc]  # both fixtures def
         return dict(self.call("UploadFile", **{"queue": "apart", "name": "f", "data": b64(data), **fields})["file"])
 
     def content_of(self, task: str, name: str) -> str:
-        return str(self.call("ReadFile", taskId=task, name=name)["data"])
+        return str(self.call("ReadFile", taskId=task, name=name, input=name == "in")["data"])
 
     def test_an_upload_and_an_attempt_continue_after_a_failover(self) -> None:
         self.begin(*TWO_PARTITIONS)

@@ -50,6 +50,9 @@ class FileCase(TaskCase):
         response = self.b.grpc("ReadFile", {"taskId": task, "name": name, **fields}, self.token)
         return base64.b64decode(response.get("data", ""))
 
+    def read_input(self, task: str, name: str, **fields: Any) -> bytes:
+        return self.read(task, name, input=True, **fields)
+
     def read_in(self, run: Run, name: str = "", **fields: Any) -> bytes:
         return self.read(run.id, name, fencingToken=run.delivery["fencingToken"], **fields)
 

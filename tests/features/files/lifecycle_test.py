@@ -49,7 +49,7 @@ class Lifecycle(FileCase):
         self.attach(run, "later", B)
         run.end(RETRY)
         self.await_files(2)
-        self.assertEqual(self.read(run.id, "in"), C)
+        self.assertEqual(self.read_input(run.id, "in"), C)
         self.await_bulk(self.start_bulk("BULK_ACTION_MOVE", queue="failed"))
         moved = self.take("h")
         self.assertNotEqual(moved.id, run.id)
@@ -79,13 +79,13 @@ class Lifecycle(FileCase):
         task = self.handler(files=[self.upload("in", A)], keepInput=True).reject()
         self.call("UpdateTask", taskId=task, spec={"queue": "other"}, retry=True)
         self.take("h", "other").complete()
-        self.assertEqual(self.read(task, "in"), A)
+        self.assertEqual(self.read_input(task, "in"), A)
         copy = self.call("RerunTask", taskId=task)["taskId"]
         self.call("DeleteTask", taskId=task)
-        self.assertEqual(self.read(copy, "in"), A)
+        self.assertEqual(self.read_input(copy, "in"), A)
         self.await_files(1)
         self.call("CancelTask", taskId=copy)
-        self.assertEqual(self.read(copy, "in"), A)
+        self.assertEqual(self.read_input(copy, "in"), A)
         self.call("DeleteTask", taskId=copy)
         self.await_files(0)
 
@@ -98,10 +98,10 @@ class Lifecycle(FileCase):
         self.assertEqual(enqueue(A, "r"), {"taskId": task})
         self.assertTrue(enqueue(B)["duplicate"])
         self.await_files(1)
-        self.assertEqual(self.read(task, "in"), A)
+        self.assertEqual(self.read_input(task, "in"), A)
         self.assertTrue(enqueue(C, conflict="UNIQUE_CONFLICT_REPLACE")["replaced"])
         self.await_files(1)
-        self.assertEqual(self.read(task, "in"), C)
+        self.assertEqual(self.read_input(task, "in"), C)
         self.assertIn("request_id", self.refused("invalid_argument", enqueue, B, "r"))
 
     def test_the_cache_compares_content(self) -> None:
@@ -147,7 +147,7 @@ class Lifecycle(FileCase):
         until(lambda: self.call("GetStorageStatus").get("done"))
         for file in files:
             self.refused("invalid_argument", self.start, child(queue="other", files=[file]))
-        self.assertEqual(self.read(survivor, "shared"), C)
+        self.assertEqual(self.read_input(survivor, "shared"), C)
 
     @slow
     def test_a_task_has_at_most_1000_outputs(self) -> None:

@@ -38,7 +38,7 @@ class Storage(FileCase):
         upload = lease | {"name": "second", "fileId": self.part(data[:CHUNK], **lease)["fileId"]}
         self.part(bytes(CHUNK), keepFor="1s")
         self.crash()
-        self.assertEqual(self.read(task, "in", fencingToken=lease["fencingToken"]), A)
+        self.assertEqual(self.read_input(task, "in", fencingToken=lease["fencingToken"]), A)
         self.call("AttachFile", **lease, file=self.part(data[CHUNK:], offset=CHUNK, sha256=checksum(data), **upload))
         self.call("Finish", queue="q", outcomes=[lease | {"completed": {}}])
         self.crash()
@@ -58,7 +58,7 @@ class Storage(FileCase):
         self.await_files(1)
         run = self.take("c")
         self.refused("resource_exhausted", self.attach, run, "out", B)
-        self.assertEqual(self.read(task, "in"), A)
+        self.assertEqual(self.read_input(task, "in"), A)
 
     def test_backup_and_restore(self) -> None:
         backups = self.enterContext(tempfile.TemporaryDirectory())
@@ -72,7 +72,7 @@ class Storage(FileCase):
         shutil.rmtree(self.data)
         self.offline(self.data, "--restore", f"{backups}/default").check_returncode()
         self.b.start()
-        self.assertEqual((self.read(run.id, "in"), self.read(run.id, "out")), (A, B))
+        self.assertEqual((self.read_input(run.id, "in"), self.read(run.id, "out")), (A, B))
 
     def test_a_repair_loses_only_the_corrupt_file(self) -> None:
         self.on_disk()
@@ -93,8 +93,8 @@ class Storage(FileCase):
         self.assertNotEqual(self.offline(self.data, "--verify").returncode, 0)
         self.offline(self.data.rename(self.data.with_name("old")), "--repair", "--to", self.data)
         self.b.start()
-        self.assertEqual((self.read(completed, "in"), self.read(completed, "out")), (A, B))
-        self.assertIn("lost to corruption", self.refused("data_loss", self.read, damaged, "in"))
+        self.assertEqual((self.read_input(completed, "in"), self.read(completed, "out")), (A, B))
+        self.assertIn("lost to corruption", self.refused("data_loss", self.read_input, damaged, "in"))
         run = self.take("h")
         self.assertEqual(self.read_in(run, "in"), C)
         self.assertEqual(self.outputs(run.complete()), {})

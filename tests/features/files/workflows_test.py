@@ -59,6 +59,29 @@ class Handlers(WorkflowCase):
         self.assertEqual(self.outputs(run.complete()), {"final": B})
         self.await_files(1)
 
+    def test_a_child_reads_a_handle_for_as_long_as_a_task_has_the_file(self) -> None:
+        run = self.handler(files=[file := self.upload("in", A)])
+        run.apply("call", call=child())
+        called = self.take("c")
+        self.assertEqual(self.read_in(called, "in", fileId=file["fileId"]), A)
+        called.complete()
+        self.ends(run.complete(), "completed")
+        self.assertIn("`files`", self.refused("not_found", self.read_in, self.handler(), fileId=file["fileId"]))
+
+    def test_a_returned_handle_becomes_an_output(self) -> None:
+        run = self.handler(files=[returned := self.upload("in", A), self.upload("unused", B)])
+        self.assertEqual(self.outputs(run.end({"completed": {"result": encode(returned)}})), {"in": A})
+
+        run = self.handler()
+        run.apply("map", map={"tasks": [child(resultRetention="0s")] * 2, "fingerprints": [1, 2], "last": True})
+        run.suspend("map")
+        (_, first), (_, second) = self.produce("c", same=A, taken=A, own=B), self.produce("c", same=B, other=C)
+        run = self.take("h")
+        self.attach(run, "taken", C)
+        task = run.end({"completed": {"result": encode([*first, second[0]])}})
+        self.assertEqual(self.outputs(task), {"own": B, "taken": C})
+        self.await_files(3)
+
     def test_a_deferred_task_keeps_a_file_that_no_step_has(self) -> None:
         run = self.handler()
         file = self.attach(run, "out", A)

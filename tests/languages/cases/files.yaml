@@ -22,7 +22,8 @@
     - {do: read_file, run: $run, name: empty, ok: {data: ''}}
     - {do: read_file, run: $run, name: large.bin, ok: {data: *large}}
     - {do: read_file, run: $run, name: other, fails: {message: !has other}}
-    - {do: download, task_id: $task, name: large.bin, ok: {data: *large}}
+    - {do: download, task_id: $task, name: large.bin, fails: FAILED_PRECONDITION}
+    - {do: download, task_id: $task, name: large.bin, input: true, ok: {data: *large}}
     - {do: attach, run: $run, source: {name: report.html, data: first}}
     - {do: attach, run: $run, source: {name: report.html, reader: *large}, ok: {name: report.html, size: 2400000}}
     - {do: download, task_id: $task, name: report.html, fails: FAILED_PRECONDITION}
@@ -80,7 +81,7 @@
   when:
     - {do: enqueue, task: {files: [{name: large, reader: *large}]}, ok: {task_id: !as task}}
   then:
-    - {do: download, task_id: $task, name: large, ok: {data: *large}}
+    - {do: download, task_id: $task, name: large, input: true, ok: {data: *large}}
 
 - rule: 'files: a workflow passes the file of a step to a child, and publishes that of the child'
   given:
