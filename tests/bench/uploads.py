@@ -34,7 +34,7 @@ def measure(programs):
         def small_rate():
             return broker.bench(*SMALL_TASKS)["tasks_per_second"]
 
-        # The fastest of a series, because a virtual machine is several times slower with memory that it has not used yet.
+        # The fastest of a series: a virtual machine is several times slower with memory that it has not used yet.
         dd_time = min(seconds(lambda: subprocess.run(copy, check=True)) for _ in range(SERIES))
         written = broker.written()
         upload()
