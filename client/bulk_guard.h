@@ -12,7 +12,8 @@ namespace penstock {
 // An accidentally empty tag, group or key must not extend a job to a whole queue, or delete its history.
 inline absl::Status CheckBulkScope(const BulkJobSpec& spec) {
   const TaskFilter& filter = spec.filter;
-  if (filter.start_create_time == absl::Time() || filter.end_create_time == absl::Time() || filter.parent == TaskId()) {
+  if (filter.start_create_time == absl::Time() || filter.end_create_time == absl::Time() ||
+      filter.parent == TaskRef(TaskId()) || filter.parent == TaskRef("")) {
     return InvalidField("spec.filter", "has a zero time or parent; leave the field unset");
   }
   const bool completed = std::count(filter.states.begin(), filter.states.end(), TaskState::kCompleted) > 0;

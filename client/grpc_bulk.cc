@@ -26,7 +26,7 @@ TaskFilter ToTaskFilter(const v1::TaskFilter& filter) {
   out.where = filter.where();
   out.text = filter.text();
   out.search_payloads = filter.search_payloads();
-  out.parent = TaskId::Parse(filter.parent());
+  if (!filter.parent().empty()) out.parent = filter.parent();
   out.workflows = filter.workflows();
   out.unique_key = filter.unique_key();
   out.release = filter.release();

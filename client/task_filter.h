@@ -10,6 +10,7 @@
 
 #include "absl/time/time.h"
 #include "client/task.h"
+#include "client/task_ref.h"
 
 namespace penstock {
 
@@ -27,7 +28,7 @@ struct TaskFilter {
   std::string where = {};                            // of payloads that are JSON: "payload.customer == 42"
   std::string text = {};                             // plain-text search; a bulk job accepts it only in a dry run
   bool search_payloads = false;                      // also search payloads for `text`
-  std::optional<TaskId> parent = {};                 // the direct children of this workflow
+  std::optional<TaskRef> parent = {};                // the direct children of this workflow
   bool workflows = false;                            // only tasks with TaskInfo::is_workflow
   std::string unique_key = {};                       // all retained tasks with this key; uses an index
   std::string release = {};                          // workflows that are pinned to it

@@ -20,6 +20,7 @@ class TaskRef {
   // NOLINTEND(google-explicit-constructor)
 
   const std::string& ToString() const { return text_; }
+  bool operator==(const TaskRef& other) const { return text_ == other.text_; }
 
  private:
   std::string text_;

@@ -95,8 +95,9 @@ TEST_F(RequestGuardsTest, AnEmptyTagDoesNotDeleteAllCompletedTasks) {
 }
 
 TEST_F(RequestGuardsTest, AnEmptyConditionDoesNotSelectAWholeQueue) {
-  for (const TaskFilter& filter : {TaskFilter{.queue = "q", .group = ""}, TaskFilter{.queue = "q", .parent = TaskId()},
-                                   TaskFilter{.queue = "q", .start_create_time = absl::Time()}}) {
+  for (const TaskFilter& filter :
+       {TaskFilter{.queue = "q", .group = ""}, TaskFilter{.queue = "q", .parent = TaskId()},
+        TaskFilter{.queue = "q", .parent = ""}, TaskFilter{.queue = "q", .start_create_time = absl::Time()}}) {
     EXPECT_TRUE(absl::IsInvalidArgument(client_->Bulk().Start({.filter = filter}).status()));
   }
   EXPECT_TRUE(absl::IsUnimplemented(client_->Bulk().Start({.filter = {.queue = "q"}, .all = true}).status()));

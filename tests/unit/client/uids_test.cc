@@ -41,6 +41,7 @@ TEST_F(Uids, EveryCallTakesAUid) {
   EXPECT_EQ(client_.GetWorkflow(uid_).value().unread_signals.size(), 3U);
   EXPECT_EQ(client_.GetWorkflowWithValues(uid_, "raw").value().unread_signals.at(0).value.value().data, "1");
   EXPECT_EQ(client_.RetryWorkflow(uid_).code(), absl::StatusCode::kFailedPrecondition);
+  EXPECT_TRUE(client_.ListTasks({.queue = "q", .parent = uid_}).value().tasks.empty());
 
   EXPECT_TRUE(client_.CancelTask(uid_).value());
   EXPECT_NE(client_.RerunTask(uid_).value(), id);
