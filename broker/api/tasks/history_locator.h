@@ -26,11 +26,12 @@ class HistoryLocator {
   // Omits the records that are known to lack the task. REQUIRES: it is one of the given tasks.
   std::vector<HistoryAddress> Narrow(TaskId task, std::vector<HistoryAddress> addresses) const {
     MutexLock lock(mu_);
-    const Records& known = records_;
-    std::erase_if(addresses, [&known, task](const HistoryAddress& address) {
-      const auto record = known.find(KeyOf(address));
-      return record != known.end() && !absl::c_linear_search(record->second, task);
-    });
+    size_t kept = 0;
+    for (const HistoryAddress& address : addresses) {
+      const auto record = records_.find(KeyOf(address));
+      if (record == records_.end() || absl::c_linear_search(record->second, task)) addresses[kept++] = address;
+    }
+    addresses.resize(kept);
     return addresses;
   }
 
