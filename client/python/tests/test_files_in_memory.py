@@ -272,9 +272,8 @@ def test_a_completed_task_has_its_inputs_only_with_keep_input(penstock_queue: Te
 
 
 def test_links_follow_the_rules_of_a_broker(penstock_queue: TestQueue) -> None:
-    task = (
-        penstock.Handlers("q").task("files.linked")(lambda: None).options(files={"a": b""}, keep_input=True).enqueue()
-    )
+    linked = penstock.Handlers("q").task("files.linked")(lambda: None)
+    task = linked.options(files={"a": b""}, keep_input=True).enqueue()
     penstock_queue.advance(86_400)
     link = task.file_link("a b", lifetime=60)
     assert link.url == f"https://penstock.invalid/{task}/a%20b"

@@ -48,7 +48,7 @@ from penstock._context import Context
 from penstock._current import TaskLogFilter, current_task
 from penstock._dead_events import DeadEvent
 from penstock._defaults import default_client
-from penstock._files.models import Destination, File, FileLink, FileSource, Readable, Upload, Writable
+from penstock._files.models import Destination, File, FileLink, FileSource, Readable, StoredFile, Upload, Writable
 from penstock._files.readers import AsyncFileReader, FileReader
 from penstock._health import Health
 from penstock._hooks import Failure
@@ -204,6 +204,7 @@ __all__ = [
     "StepInterrupted",
     "StepOptions",
     "Steps",
+    "StoredFile",
     "Stream",
     "StreamLink",
     "Suspended",
