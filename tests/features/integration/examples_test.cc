@@ -101,8 +101,10 @@ TEST_F(ExamplesTest, Bulk) {
 
 TEST_F(ExamplesTest, Tenants) {
   const std::string out = Run("tenants");
-  // "small" did not wait for all of "big", and no customer's orders overtook one another.
-  EXPECT_LT(out.find("small eve 1"), out.find("big bob 9"));
+  // "small" did not wait for all of "big", and no customer's orders overtook one another. The turn of its second order
+  // depends on how long the first one ran.
+  EXPECT_LT(out.find("small eve 0"), out.find("big bob 9"));
+  EXPECT_THAT(out, HasSubstr("small eve 1"));
   for (const std::string customer : {"big ann ", "big bob "}) {
     for (int i = 1; i < 10; ++i) {
       EXPECT_LT(out.find(customer + std::to_string(i - 1)), out.find(customer + std::to_string(i))) << out;
