@@ -56,4 +56,4 @@ penstock_check(container_environment COMMAND ${here}/container_test.py FULL_ONLY
   REQUIRES root)
 penstock_check(program_settings COMMAND ${here}/program_settings_test.py AREA worker BUILDS programs crashing_plugin FILTER unittest
   IMPORTS languages REQUIRES openssl)
-penstock_check(keda_scaler COMMAND ${here}/keda_test.py FULL_ONLY REQUIRES go>=1.26 TIMEOUT 3600 ${options})
+penstock_check(keda_scaler COMMAND ${here}/keda_test.py FULL_ONLY REQUIRES go>=1.27 TIMEOUT 3600 ${options})

@@ -7,7 +7,7 @@ function(penstock_probe name argument)
 endfunction()
 
 set(bin ${PROJECT_BINARY_DIR}/bin)
-set(libraries checkout python-venv node>=20 npm go>=1.25)
+set(libraries checkout python-venv node>=26 npm go>=1.27)
 if(NOT penstock_build_relay)
   set(missing_relay ${bin}/penstock-relay)  # an unmet requirement, so that the skip is reported
 endif()

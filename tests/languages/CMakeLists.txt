@@ -22,5 +22,5 @@ penstock_program(payload_peer SOURCES payloads/peer.cc DEPENDS penstock_client p
 target_include_directories(payload_peer SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 penstock_unoptimised(payload_peer)
 penstock_check(languages_payloads COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/payloads_test.py FILTER unittest
-  BUILDS programs payload_peer REQUIRES python-grpc python-venv node>=20 npm go>=1.25 COST 15 TIMEOUT 1200)
+  BUILDS programs payload_peer REQUIRES python-grpc python-venv node>=26 npm go>=1.27 COST 15 TIMEOUT 1200)
 set_tests_properties(languages_payloads PROPERTIES RESOURCE_LOCK "python;typescript;go")

@@ -16,9 +16,9 @@ penstock_check(proto_comments_test COMMAND Python3::Interpreter ${tests}/unit/br
 # Their first run downloads tools.
 set(options COST 60 TIMEOUT 900)
 penstock_check(python_lint COMMAND ${PROJECT_SOURCE_DIR}/client/python/check lint REQUIRES python-venv ${options})
-penstock_check(typescript_lint COMMAND ${PROJECT_SOURCE_DIR}/client/typescript/check lint REQUIRES node>=20 npm ${options})
-penstock_check(go_lint COMMAND ${PROJECT_SOURCE_DIR}/client/go/check lint REQUIRES go>=1.25 ${options})
-penstock_check(dashboard_lint COMMAND ${PROJECT_SOURCE_DIR}/broker/dashboard/check lint REQUIRES node>=20 npm ${options})
+penstock_check(typescript_lint COMMAND ${PROJECT_SOURCE_DIR}/client/typescript/check lint REQUIRES node>=26 npm ${options})
+penstock_check(go_lint COMMAND ${PROJECT_SOURCE_DIR}/client/go/check lint REQUIRES go>=1.27 ${options})
+penstock_check(dashboard_lint COMMAND ${PROJECT_SOURCE_DIR}/broker/dashboard/check lint REQUIRES node>=26 npm ${options})
 
 penstock_check(clang_tidy COMMAND Python3::Interpreter ${here}/tidy.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}
   AREA tidy BUILDS generated_sources REQUIRES checkout clang-tidy TIMEOUT 3600)

@@ -21,11 +21,11 @@ endforeach()
 
 # Builds its producers in the libraries' directories.
 penstock_check(outbox_libraries COMMAND ${here}/libraries_test.py FULL_ONLY COST 90 ${options} BUILDS outbox_example
-  REQUIRES python-venv node>=20 npm go>=1.25 postgresql mariadbd openssl /usr/lib/python3/dist-packages/psycopg2
+  REQUIRES python-venv node>=26 npm go>=1.27 postgresql mariadbd openssl /usr/lib/python3/dist-packages/psycopg2
            /usr/lib/python3/dist-packages/pymysql)
 set_tests_properties(outbox_libraries PROPERTIES RESOURCE_LOCK "python;typescript;go")
 penstock_check(outbox_orms COMMAND ${here}/orms_test.py FULL_ONLY COST 90 ${options}
-  REQUIRES node>=20 npm postgresql mariadbd openssl /usr/lib/python3/dist-packages/psycopg2 /usr/lib/python3/dist-packages/pymysql)
+  REQUIRES node>=26 npm postgresql mariadbd openssl /usr/lib/python3/dist-packages/psycopg2 /usr/lib/python3/dist-packages/pymysql)
 set_tests_properties(outbox_orms PROPERTIES RESOURCE_LOCK typescript)
 
 add_subdirectory(sources)

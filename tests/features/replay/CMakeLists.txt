@@ -12,8 +12,8 @@ endfunction()
 # These build in their library's directory.
 penstock_replay_check(asyncio REQUIRES python-venv PROPERTIES RESOURCE_LOCK python)
 penstock_replay_check(threads REQUIRES python-venv PROPERTIES RESOURCE_LOCK python)
-penstock_replay_check(typescript REQUIRES node>=20 npm PROPERTIES RESOURCE_LOCK typescript)
-penstock_replay_check(go REQUIRES go>=1.25 PROPERTIES RESOURCE_LOCK go)
+penstock_replay_check(typescript REQUIRES node>=26 npm PROPERTIES RESOURCE_LOCK typescript)
+penstock_replay_check(go REQUIRES go>=1.27 PROPERTIES RESOURCE_LOCK go)
 
 # The oldest and the newest supported versions, from conda-forge.
 function(penstock_replay_version_check language version)
@@ -26,7 +26,7 @@ foreach(version 3.11 3.15)
   penstock_replay_version_check(threads ${version} python-venv PROPERTIES RESOURCE_LOCK python)
 endforeach()
 foreach(version 20 26)
-  penstock_replay_version_check(typescript ${version} node>=20 npm PROPERTIES RESOURCE_LOCK typescript)
+  penstock_replay_version_check(typescript ${version} node>=26 npm PROPERTIES RESOURCE_LOCK typescript)
 endforeach()
 
 penstock_program(replay_interpreter SOURCES interpreters/interpreter.cc DEPENDS penstock_worker)
@@ -40,7 +40,7 @@ function(penstock_old_release_check language class)
 endfunction()
 
 penstock_old_release_check(python Python REQUIRES python-venv COST 60 PROPERTIES RESOURCE_LOCK python)
-penstock_old_release_check(typescript TypeScript REQUIRES node>=20 npm COST 30 PROPERTIES RESOURCE_LOCK typescript)
-penstock_old_release_check(go Go REQUIRES go>=1.25 COST 30 PROPERTIES RESOURCE_LOCK go)
+penstock_old_release_check(typescript TypeScript REQUIRES node>=26 npm COST 30 PROPERTIES RESOURCE_LOCK typescript)
+penstock_old_release_check(go Go REQUIRES go>=1.27 COST 30 PROPERTIES RESOURCE_LOCK go)
 # Its first run on a machine builds the old C++ libraries.
 penstock_old_release_check(cpp Cpp BUILDS replay_interpreter COST 300 TIMEOUT 5400 PROPERTIES RESOURCE_LOCK old_release_build)

@@ -32,8 +32,8 @@ penstock_sqs_check(boto3_query query boto3_test.py)
 # Their first run downloads or compiles an SDK.
 set(options FULL_ONLY COST 40 TIMEOUT 2400 REQUIRES etcd)
 penstock_sqs_check(celery celery "clients_test.py;Celery" ${options})
-penstock_sqs_check(node json "clients_test.py;Node" ${options} node>=20 npm)
-penstock_sqs_check(go json "clients_test.py;Go" ${options} go>=1.25)
+penstock_sqs_check(node json "clients_test.py;Node" ${options} node>=26 npm)
+penstock_sqs_check(go json "clients_test.py;Go" ${options} go>=1.27)
 penstock_sqs_check(spring json "clients_test.py;Spring" ${options} mvn javac keytool)
 penstock_sqs_check(symfony json "clients_test.py;Symfony" ${options} php /usr/share/php/Symfony/Component/EventDispatcher
   /usr/share/php/Symfony/Component/Messenger/Bridge/AmazonSqs)

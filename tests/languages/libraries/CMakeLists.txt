@@ -16,12 +16,12 @@ function(penstock_library_check language)
 endfunction()
 
 penstock_library_check(Python python-venv)
-penstock_library_check(TypeScript node>=20 npm)
-penstock_library_check(Go go>=1.25)
-penstock_package_check(dashboard broker/dashboard node>=20 npm chromium etcd nginx)
+penstock_library_check(TypeScript node>=26 npm)
+penstock_library_check(Go go>=1.27)
+penstock_package_check(dashboard broker/dashboard node>=26 npm chromium etcd nginx)
 
 # All libraries together, in network namespaces. These tests build the drivers in the libraries' directories.
-set(options AREA failover BUILDS programs FILTER unittest IMPORTS languages REQUIRES python-venv node>=20 npm go>=1.25 ip COST 30 TIMEOUT 1200)
+set(options AREA failover BUILDS programs FILTER unittest IMPORTS languages REQUIRES python-venv node>=26 npm go>=1.27 ip COST 30 TIMEOUT 1200)
 set(cluster ${PROJECT_SOURCE_DIR}/tests/cluster)
 penstock_check(load_balancers COMMAND ${cluster}/load_balancer_test.py DEFAULT ShippedTest.test_haproxy ShippedTest.test_nginx_layer_4 ${options}
   REQUIRES root etcd openssl curl haproxy nginx /usr/lib/nginx/modules/ngx_stream_module.so)

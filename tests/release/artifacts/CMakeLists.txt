@@ -6,7 +6,7 @@ set(needs FULL_ONLY BUILDS programs REQUIRES root buildah patchelf runc umoci)
 penstock_check(image_build COMMAND ${here}/make_image ${PROJECT_BINARY_DIR} ${PROJECT_BINARY_DIR}/tests/image
   ${needs} COST 100 PROPERTIES FIXTURES_SETUP image)
 
-list(APPEND needs node>=20 npm go>=1.25 python-venv)
+list(APPEND needs node>=26 npm go>=1.27 python-venv)
 penstock_check(artifacts_build COMMAND ${PROJECT_SOURCE_DIR}/deploy/package --build-dir ${PROJECT_BINARY_DIR}
   --only tarball,wheel,npm,go,image,relay-image --out ${PROJECT_BINARY_DIR}/tests/artifacts ${needs} COST 100 PROPERTIES FIXTURES_SETUP artifacts)
 foreach(suite contents clean_debian image)

@@ -8,4 +8,4 @@ penstock_tool(workload_plugin)
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 penstock_check(profiling_routes COMMAND ${here}/routes_test.py FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(profiling_pprof COMMAND ${here}/pprof_test.py FULL_ONLY FILTER unittest
-  BUILDS programs workload_plugin REQUIRES python-grpc go>=1.25 COST 30)
+  BUILDS programs workload_plugin REQUIRES python-grpc go>=1.27 COST 30)

@@ -4,4 +4,4 @@ target_include_directories(connect_conformance_server SYSTEM PRIVATE ${NLOHMANN_
 penstock_unoptimised(connect_conformance_server)
 penstock_tool(connect_conformance_server)
 penstock_check(connect_conformance COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check
-  FULL_ONLY AREA web BUILDS connect_conformance_server REQUIRES go>=1.26 COST 100 PROCESSORS 2)
+  FULL_ONLY AREA web BUILDS connect_conformance_server REQUIRES go>=1.27 COST 100 PROCESSORS 2)
