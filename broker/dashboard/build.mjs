@@ -1,14 +1,13 @@
-// build.mjs OUT: writes the page's files into the folder OUT. Runs on Node 18, with nothing but `dependencies`.
+// build.mjs OUT: writes the page's files into the folder OUT. Needs no `devDependencies`.
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join, resolve } from 'node:path';
 import { build } from 'esbuild';
 
 if (process.argv.length !== 3) {
   console.error('usage: node build.mjs OUT');
   process.exit(2);
 }
-const here = dirname(fileURLToPath(import.meta.url));
+const here = import.meta.dirname;
 const out = resolve(process.argv[2]);
 const licence = readFileSync(join(here, 'node_modules/preact/LICENSE'), 'utf8').trim();
 

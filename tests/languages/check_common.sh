@@ -29,9 +29,9 @@ require_programs() {
 
 # Installs the tools if the lock file has changed.
 install_node_modules() {
-  command -v node > /dev/null || fail "node is missing: install Node.js 20 or newer"
+  command -v node > /dev/null || fail "node is missing: install Node.js 26 or newer"
   command -v npm > /dev/null || fail "npm is missing: it comes with Node.js"
-  (($(node --print 'parseInt(process.versions.node)') >= 20)) || fail "node is $(node --version): install 20 or newer"
+  (($(node --print 'parseInt(process.versions.node)') >= 26)) || fail "node is $(node --version): install 26 or newer"
   if ! cmp -s package-lock.json node_modules/.installed; then
     npm ci --prefer-offline --no-audit --no-fund --ignore-scripts --loglevel error
     cp package-lock.json node_modules/.installed

@@ -1,11 +1,10 @@
 // Writes src/gen/api.ts: the messages of the API as proto3 JSON has them, and a table of its methods. It holds types
 // only, so the type checker needs it and the build does not.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import protobuf from 'protobufjs';
 
-const here = dirname(fileURLToPath(import.meta.url));
+const here = import.meta.dirname;
 const folder = join(here, '../../../proto/penstock/v1');
 
 const root = new protobuf.Root();

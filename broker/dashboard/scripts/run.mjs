@@ -1,11 +1,10 @@
 // run.mjs [--filter=NAME] [OPTIONS OF NODE] FILE...: runs TypeScript files of test/; those named *.test.ts as tests.
 import { spawnSync } from 'node:child_process';
-import { basename, dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { basename, join } from 'node:path';
 import { build } from 'esbuild';
 import { runTests } from '../../../client/typescript/scripts/run_tests.mjs';
 
-const outdir = join(dirname(fileURLToPath(import.meta.url)), '../build');
+const outdir = join(import.meta.dirname, '../build');
 const filterOption = process.argv.find((word) => word.startsWith('--filter='));
 const given = process.argv.slice(2).filter((word) => word !== filterOption);
 const files = given.filter((word) => word.endsWith('.ts'));
