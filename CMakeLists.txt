@@ -1,8 +1,14 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(Penstock VERSION 0.2.0 DESCRIPTION "A distributed task queue" LANGUAGES CXX)
 if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
   message(FATAL_ERROR "Penstock builds only for Linux. Use the container image (docs/operations/docker.md), or WSL 2 on Windows.")
 endif()
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16
+   OR CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 22)
+  message(FATAL_ERROR "Penstock needs GCC 16 or Clang 22, but ${CMAKE_CXX_COMPILER} is version ${CMAKE_CXX_COMPILER_VERSION}.")
+endif()
+# Penstock has no C++ modules, and a scan for them would preprocess every file twice.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 
 # In another project Penstock is its libraries alone, each built when something links to it; the rest is for those who ask.
 option(PENSTOCK_BUILD_TESTS "Build the tests, and what they run" ${PROJECT_IS_TOP_LEVEL})
@@ -14,7 +20,7 @@ option(PENSTOCK_BUILD_EXAMPLES "Build the examples of client/ and worker/" ${PRO
 option(PENSTOCK_INSTALL "Install what is built" ${PROJECT_IS_TOP_LEVEL})
 # A new warning of a compiler that CI does not run must not break a user's build.
 set(werror OFF)
-if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)\\.")
+if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 16|Clang 22)\\.")
   set(werror ${PROJECT_IS_TOP_LEVEL})
 endif()
 option(PENSTOCK_WERROR "Treat warnings as errors" ${werror})

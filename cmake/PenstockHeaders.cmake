@@ -16,7 +16,7 @@ endfunction()
 function(penstock_public name)
   cmake_parse_arguments(ARG "" "" "HEADERS" ${ARGN})
   add_library(penstock::${name} ALIAS penstock_${name})
-  target_compile_features(penstock_${name} INTERFACE cxx_std_20)
+  target_compile_features(penstock_${name} INTERFACE cxx_std_23)
   target_include_directories(penstock_${name} SYSTEM INTERFACE
     $<BUILD_INTERFACE:$<$<NOT:${PENSTOCK_INSIDE}>:${PROJECT_BINARY_DIR}/include>>)
   get_property(done GLOBAL PROPERTY PENSTOCK_PUBLIC_HEADERS)

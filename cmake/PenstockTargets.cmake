@@ -9,8 +9,11 @@ if(PROJECT_SOURCE_DIR MATCHES "[^A-Za-z0-9/._-]")
   list(REMOVE_ITEM CMAKE_CXX_COMPILER_LAUNCHER CCACHE_DEPEND=true)
 endif()
 
+# Debian 12's Abseil includes <ciso646>, which libstdc++ answers with a #warning.
+add_compile_options(-Wno-cpp)
+
 add_library(penstock_options INTERFACE)
-target_compile_features(penstock_options INTERFACE cxx_std_20)
+target_compile_features(penstock_options INTERFACE cxx_std_23)
 target_compile_options(penstock_options INTERFACE -Wall -Wextra -Wshadow -Wno-unused-parameter
                                                   -fno-omit-frame-pointer -fstack-protector-strong)
 if(PENSTOCK_WERROR)
@@ -18,13 +21,9 @@ if(PENSTOCK_WERROR)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(penstock_options INTERFACE -Wthread-safety)
-else()
-  # GCC 12 reports copies of std::string at -O2 that cannot happen (GCC bug 105329).
-  target_compile_options(penstock_options INTERFACE -Wno-restrict)
-  if(PENSTOCK_UNITY)
-    # It is for headers, and takes each source that a unity file includes for one.
-    target_compile_options(penstock_options INTERFACE -Wno-subobject-linkage)
-  endif()
+elseif(PENSTOCK_UNITY)
+  # It is for headers, and takes each source that a unity file includes for one.
+  target_compile_options(penstock_options INTERFACE -Wno-subobject-linkage)
 endif()
 if(PENSTOCK_SANITIZE)
   target_compile_options(penstock_options INTERFACE -fsanitize=${PENSTOCK_SANITIZE} -fno-sanitize-recover=all)

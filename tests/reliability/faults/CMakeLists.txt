@@ -25,7 +25,7 @@ penstock_test(restore_test
 
 # What a broker is loaded with. Never instrumented, and not fortified: it defines open() and the like itself.
 add_library(penstock_fault_shim MODULE fault_shim.cc)
-target_compile_features(penstock_fault_shim PRIVATE cxx_std_20)
+target_compile_features(penstock_fault_shim PRIVATE cxx_std_23)
 target_compile_options(penstock_fault_shim PRIVATE -Wall -Wextra -Wshadow -Wno-unused-parameter -U_FORTIFY_SOURCE)
 target_include_directories(penstock_fault_shim PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(penstock_fault_shim PRIVATE ${CMAKE_DL_LIBS})

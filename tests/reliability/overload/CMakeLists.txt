@@ -2,7 +2,7 @@
 
 # What a broker is loaded with, never instrumented.
 add_library(penstock_slow_disk_shim MODULE slow_disk_shim.cc)
-target_compile_features(penstock_slow_disk_shim PRIVATE cxx_std_20)
+target_compile_features(penstock_slow_disk_shim PRIVATE cxx_std_23)
 target_compile_options(penstock_slow_disk_shim PRIVATE -Wall -Wextra -Wshadow)
 target_link_libraries(penstock_slow_disk_shim PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(penstock_slow_disk_shim PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
