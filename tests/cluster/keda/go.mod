@@ -1,5 +1,5 @@
 module penstock.dev/tests/keda
 
-go 1.26
+go 1.27
 
-require github.com/kedacore/keda/v2 v2.20.2
+require github.com/kedacore/keda/v2 v2.21.2

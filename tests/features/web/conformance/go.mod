@@ -1,7 +1,7 @@
 // Pins the version of Connect's conformance suite that `check` builds.
 module penstock.internal/conformance
 
-go 1.26.0
+go 1.27
 
 tool connectrpc.com/conformance/cmd/connectconformance
 

@@ -1,3 +1,3 @@
 module penstock.test/sqs/load
 
-go 1.25
+go 1.27
