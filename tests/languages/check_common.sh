@@ -100,7 +100,7 @@ main() {
     [12]:test) filter=${2:-} ;;
     [12]:full) full=yes filter=${2:-} ;;
     1:--long) lint=yes full=yes long=yes ;;
-    *) fail "usage: check [lint | driver | test [FILTER] | full [FILTER] | --long${extra_usage:-}]" ;;
+    *) fail "usage: check [lint | driver | test [FILTER] | full [FILTER] | --long]" ;;
   esac
   [[ -z $test ]] || require_programs penstock-broker
   # Concurrent runs in one directory must not install its tools twice.

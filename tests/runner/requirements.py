@@ -33,8 +33,8 @@ CONDITIONS = {
         "needs python3-cryptography and python3-jwt",
     ),
     "python-venv": (
-        ["python3", "-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))"],
-        "needs Python 3.11 or newer with python3-venv",
+        ["python3", "-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 15))"],
+        "needs Python 3.15 or newer with venv",
     ),
     "root": (["sh", "-c", '[ "$(id -u)" = 0 ]'], "needs root"),
 }

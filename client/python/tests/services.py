@@ -10,15 +10,14 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
-T = TypeVar("T")
 TIMEOUT = 240  # only ends a test that hangs
 
 
-def until(condition: Callable[[], T | None]) -> T:
+def until[T](condition: Callable[[], T | None]) -> T:
     deadline = time.monotonic() + TIMEOUT
     while not (value := condition()):
         assert time.monotonic() < deadline, "the condition was never met"

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any
 
 import dj_database_url
-import django
 import httpx
 import psycopg
 import pytest
@@ -46,7 +45,7 @@ def test_the_project_of_the_manual(start_program: Start, tmp_path: Path) -> None
     (tmp_path / "settings.py").write_text('DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3"}}\n')
     for block in re.findall(r"^```py\n(.*?)^```$", page, re.MULTILINE | re.DOTALL):
         with (tmp_path / block.splitlines()[0].removeprefix("# ")).open("a") as file:
-            file.write(block if django.VERSION >= (6,) else block.replace("django.tasks", "django_tasks"))
+            file.write(block)
     assert start_program(*PYTEST, "--ds=settings", "accounts/tests.py", cwd=tmp_path).finish() == 0
 
 

@@ -6,7 +6,6 @@ import datetime
 import decimal
 import enum
 import json
-import sys
 import uuid
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -187,16 +186,12 @@ def test_bytes_that_are_no_text_do_not_fit_a_str() -> None:
         payload.decode(b"\xff", "", str)
 
 
+type Tree = Ordered | list[Tree]
+
+
 def test_a_type_alias_is_what_it_stands_for() -> None:
-    names: dict[str, Any] = {"Ordered": Ordered}
-    if sys.version_info >= (3, 12):
-        exec("type Tree = Ordered | list[Tree]", names)
-    else:
-        # The backport is not evaluated lazily, so its recursive value is set afterwards.
-        exec("from typing_extensions import TypeAliasType; Tree = TypeAliasType('Tree', None)", names)
-        object.__setattr__(names["Tree"], "__value__", eval("Ordered | list[Tree]", names))
     tree = [Ordered(1), [Ordered(2)]]
-    assert payload.decode(*payload.encode(tree), names["Tree"]) == tree
+    assert payload.decode(*payload.encode(tree), Tree) == tree
 
 
 @pytest.mark.parametrize(("key", "text"), [(1, "1"), (-1.5e20, "-1.5e+20"), (True, "true"), (None, "null")])

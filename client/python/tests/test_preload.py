@@ -9,7 +9,6 @@ import os
 import signal
 import textwrap
 import zipfile
-from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -95,8 +94,7 @@ def test_clients_that_were_used_during_the_import_work(tmp_path: Path) -> None:
     with start(tmp_path, source) as worker:
         for _ in range(3):
             run("t")
-        # grpcio 1.51 never closes its epoll descriptor, which children must not share.
-        assert (run("parent") == worker.pid) == version("grpcio").startswith("1.51.")
+        assert run("parent") != worker.pid
         until(lambda: [len(list(default_client().list(queue))) for queue in ("import", "child")] == [3, 9])
 
 

@@ -7,7 +7,6 @@ import signal
 import subprocess
 import sys
 import textwrap
-from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -70,10 +69,6 @@ def test_a_client_made_before_a_fork_works_in_the_children(penstock_broker: Test
     assert states(penstock_broker, "forked") == 13
 
 
-@pytest.mark.skipif(
-    version("grpcio").startswith("1.51."),
-    reason="grpcio 1.51 does not support a fork while another thread is in a call (README.md, Limits)",
-)
 def test_a_worker_goes_on_after_its_handler_has_forked(penstock_broker: TestBroker) -> None:
     ended = run(
         """

@@ -49,11 +49,11 @@ class Point(NamedTuple):
 
 class Row(TypedDict):
     id: UUID
-    note: "NotRequired[str]"
+    note: NotRequired[str]
 
 
 @dataclass
-class Box(Generic[T]):
+class Box(Generic[T]):  # noqa: UP046 - applications use both spellings
     item: T
 
 
@@ -242,6 +242,8 @@ def test_equivalent_values_and_payloads_of_other_producers_arrive_as_annotated(p
         (Box[date], {"item": DAY}, Box(DAY)),
         (Box[Path], Box(Path("a")), Box(Path("a"))),
         (dict[UUID, int], {UUID(int=1): 1}, {UUID(int=1): 1}),
+        (frozendict[str, int], frozendict(a=1), frozendict(a=1)),
+        (frozendict[str, date], {"a": DAY}, frozendict(a=DAY)),
         (Purge, {"dry_run": True}, Purge(dryRun=True)),  # as version 0.1 wrote it
     ]
     worker, client = Worker(queues=["q"]), penstock_broker.client()

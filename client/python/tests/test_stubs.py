@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 PROTO = Path(__file__).parent.parent.parent.parent / "proto"
-pytest.importorskip("grpc_tools")
 
 OURS = "import penstock; client = penstock.Client()"
 THEIRS = "from penstock.v1 import task_service_pb2, worker_service_pb2; task_service_pb2.EnqueueRequest(request_id='a')"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-import sys
 from typing import Any
 
 import pytest
@@ -96,7 +95,6 @@ def test_steps_keep_their_rules_under_a_factory(worker: Worker) -> None:
     assert "run" in endings
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="eager tasks need Python 3.12")
 def test_an_eager_factory_starts_a_task_at_once(worker: Worker) -> None:
     use_factory(worker, vars(asyncio)["eager_task_factory"])
 

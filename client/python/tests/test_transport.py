@@ -76,7 +76,7 @@ def test_interceptors_see_calls_and_streams(penstock_broker: TestBroker, monkeyp
     assert {"EnqueueMany", "GetTask", "Work"} <= seen
 
 
-@pytest.mark.parametrize("version", [grpc.__version__, "1.510.0", "2.51.0"])
+@pytest.mark.parametrize("version", [grpc.__version__, "1.860.0", "2.86.0"])
 def test_an_untested_grpcio_uses_the_public_api(
     penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch, version: str
 ) -> None:

@@ -81,7 +81,7 @@ class Interpreter:
         with self._process:
             self._process.kill()
 
-    def sibling(self, endpoint: str, release: str) -> "Interpreter":
+    def sibling(self, endpoint: str, release: str) -> Interpreter:
         return Interpreter(self._log.parent, self.command, endpoint, self._verbose, release)
 
     def drain(self) -> None:

@@ -37,7 +37,7 @@ class _State:
     deferred: tuple[tuple[str, str], ...] = ()
     points: tuple[Point, ...] = ()
 
-    def append(self, key: str, value: str) -> "_State":
+    def append(self, key: str, value: str) -> _State:
         return replace(self, trace=f"{self.trace}{key}={value};")
 
 
@@ -51,10 +51,10 @@ class _Context:
     # A native timer may have cancelled the step's body.
     timed: bool = False
 
-    def enter(self, *keys: str | int) -> "_Context":
+    def enter(self, *keys: str | int) -> _Context:
         return replace(self, position=(*self.position, *keys))
 
-    def iteration(self, index: int) -> "_Context":
+    def iteration(self, index: int) -> _Context:
         return replace(self.enter("body"), scope=f"{self.scope}.{index}")
 
 

@@ -51,7 +51,7 @@ async def create(tenant: Tenant, uploaded: Uploaded) -> dict[str, str]:
 async def status(tenant: Tenant, report_id: str) -> dict[str, str | float]:
     try:
         task = await client.get(report_id)
-    except (errors.NotFound, errors.InvalidArgument):
+    except errors.NotFound, errors.InvalidArgument:
         raise HTTPException(404) from None
     if (task.queue, task.group) != (QUEUE, tenant):
         raise HTTPException(404)

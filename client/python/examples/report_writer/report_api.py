@@ -21,7 +21,7 @@ Tenant = Annotated[str, Header(alias="X-Tenant", min_length=1)]
 async def own_report(report_id: str, tenant: Tenant) -> str:
     try:
         task = await client.get(report_id)
-    except (errors.NotFound, errors.InvalidArgument):
+    except errors.NotFound, errors.InvalidArgument:
         raise HTTPException(404) from None
     if (task.queue, task.group) != (QUEUE, tenant):
         raise HTTPException(404)

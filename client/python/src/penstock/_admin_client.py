@@ -15,7 +15,7 @@ from penstock._admin import Part, ScheduleSettings, Times
 from penstock._clock import monotonic
 from penstock._names import suggest_names
 from penstock._new_task import NewTask
-from penstock._operations import Operation, T, TaskFilter
+from penstock._operations import Operation, TaskFilter
 from penstock._times import Seconds, to_seconds
 
 # Between two looks at a job that runs.
@@ -23,7 +23,7 @@ _LOOK = 0.2
 
 
 class _Do(Protocol):
-    def __call__(self, operation: Operation[T], /) -> T: ...
+    def __call__[T](self, operation: Operation[T], /) -> T: ...
 
 
 def _all(do: _Do, list_page: Any, *about: str) -> list[Any]:

@@ -32,7 +32,7 @@ from penstock._many.wait import wait_all
 from penstock._modes.mode import AWAITING
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, explain_queue_option, require_new_task, task_of_call
-from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
+from penstock._operations import FINISHED, FinishedState, Operation, TaskChange, TaskFilter
 from penstock._options import CallOptions, EnqueueOptions
 from penstock._output.models import StreamLink
 from penstock._output.reader import AsyncOutputStream, create_link
@@ -96,7 +96,7 @@ class AsyncClient:
         await self.close()
 
     @overload
-    async def enqueue(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> AsyncTaskId[T]: ...
+    async def enqueue[T](self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> AsyncTaskId[T]: ...
     @overload
     async def enqueue(
         self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]
@@ -123,7 +123,7 @@ class AsyncClient:
         await self._send(part)
         return make_id(AsyncTaskId, (await future)[0], self, result, part)
 
-    async def enqueue_many(
+    async def enqueue_many[T](
         self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
     ) -> list[AsyncTaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none. `enqueue_all` takes any number."""
@@ -140,7 +140,7 @@ class AsyncClient:
             for index, (result_type, enqueued) in enumerate(zip(call.result_types, results, strict=True))
         ]
 
-    async def enqueue_all(
+    async def enqueue_all[T](
         self, tasks: Iterable[NewTask[T]] | AsyncIterable[NewTask[T]], *, timeout: Seconds | None = None
     ) -> list[AsyncTaskId[T]]:
         """Enqueues any number of tasks in order, in several atomic requests. `timeout` limits each request.
@@ -185,7 +185,9 @@ class AsyncClient:
             part.done(await _intercept.aenqueue(_intercept.current, part.data))
 
     @overload
-    async def enqueue_or_spool(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> AsyncTaskId[T] | None: ...
+    async def enqueue_or_spool[T](
+        self, task: NewTask[T], /, **options: Unpack[CallOptions]
+    ) -> AsyncTaskId[T] | None: ...
     @overload
     async def enqueue_or_spool(
         self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]
@@ -221,7 +223,7 @@ class AsyncClient:
         """Counts the files in `spool_dir`. It needs no broker."""
         return await asyncio.to_thread(self._core.require_spool().status)
 
-    async def fetch(self, task: NewTask[T], timeout: Seconds = 30.0) -> Fetched[T]:
+    async def fetch[T](self, task: NewTask[T], timeout: Seconds = 30.0) -> Fetched[T]:
         """Enqueues a task and waits for its result. A small cached result takes one round trip. Errors as in `wait`."""
         steps = cache_results.fetch(self, require_new_task(task), self._core.deadline(timeout))
         if is_open := ask_enclosing_thread():
@@ -241,7 +243,7 @@ class AsyncClient:
         return awaited_result(await self.wait_task(task, timeout), timeout, type)
 
     @overload
-    async def wait_all(self, tasks: Iterable[AsyncTaskId[T]], timeout: Seconds = ...) -> list[T]: ...
+    async def wait_all[T](self, tasks: Iterable[AsyncTaskId[T]], timeout: Seconds = ...) -> list[T]: ...
     @overload
     async def wait_all(
         self, tasks: Iterable[str], timeout: Seconds = ..., *, type: Any = ..., return_exceptions: bool = ...
@@ -499,7 +501,7 @@ class AsyncClient:
         """Calls any unary RPC by name, with dicts in proto3 JSON form. Errors and retries as in `Client.call`."""
         return await self._do(generic_call(method, request), timeout)
 
-    async def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
+    async def _do[T](self, operation: Operation[T], timeout: Seconds | None = None) -> T:
         future, done = waiter()
         call = self._core.calls.start(operation.method, operation.request, self._core.deadline(timeout), done)
         try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from penstock._link import Link
 from penstock._loop import waiter
@@ -12,8 +12,6 @@ from penstock._streams import Stream, Waiting
 from penstock._token import unavailable
 from penstock._transport.standard import on_own_thread
 from penstock.errors import Cancelled
-
-S = TypeVar("S")
 
 # How often a stream that waits for the token function checks whether its client was closed, in seconds.
 _POLL = 0.5
@@ -68,7 +66,7 @@ class _WaitingOnLoop(Waiting):
             wake(None)
 
 
-class AsyncStream(Generic[S]):
+class AsyncStream[S]:
     """Iterate over it with `async for`, and close it when you have seen enough: it is an async context manager too."""
 
     def __init__(self, stream: Stream[S]) -> None:

@@ -1,6 +1,6 @@
 """Keeps a process that ends from losing tasks that it enqueued without waiting for the answer.
 
-Functions of atexit come too late for that: from Python 3.12 on no thread can be started then, and children of
+Functions of atexit come too late for that: no thread can be started then, and children of
 multiprocessing do not call them. But the interpreter waits for threads that are no daemons, and so this one waits for the
 main thread, and then for the answers.
 """
@@ -43,7 +43,7 @@ def wait_for(flushed: Flushed) -> None:
         _thread = threading.Thread(target=_wait, name="penstock-exit", daemon=False)
     try:
         _thread.start()
-    except RuntimeError:  # Python 3.12 starts no thread during shutdown
+    except RuntimeError:  # Python starts no thread during shutdown
         exiting = True
 
 

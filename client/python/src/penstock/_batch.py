@@ -33,7 +33,7 @@ async def run_async(handler: BoundHandler, contexts: list[Context]) -> list[Outc
 
 
 @types.coroutine
-def _with_variables(variables: contextvars.Context, coroutine: Coroutine[Any, Any, None]) -> Generator[Any, Any, None]:
+def _with_variables(variables: contextvars.Context, coroutine: Coroutine[Any, Any, None]) -> Generator[Any, Any]:
     """Awaits the coroutine in the caller's asyncio task, but with other context variables."""
     resume: Callable[[Any], Any] = coroutine.send
     value = None

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Generator
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from penstock.errors import Error
 
-S = TypeVar("S")
-T = TypeVar("T")
 
-
-def run(steps: Generator[S, Any, T], do: Callable[[S], Any]) -> T:
+def run[S, T](steps: Generator[S, Any, T], do: Callable[[S], Any]) -> T:
     try:
         operation = next(steps)
         while True:
@@ -25,7 +22,7 @@ def run(steps: Generator[S, Any, T], do: Callable[[S], Any]) -> T:
         return cast(T, finished.value)
 
 
-async def run_async(steps: Generator[S, Any, T], do: Callable[[S], Awaitable[Any]]) -> T:
+async def run_async[S, T](steps: Generator[S, Any, T], do: Callable[[S], Awaitable[Any]]) -> T:
     try:
         operation = next(steps)
         while True:

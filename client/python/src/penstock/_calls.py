@@ -12,7 +12,7 @@ import logging
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, InvalidStateError
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import grpc
 
@@ -31,8 +31,6 @@ from penstock.errors import (
     Unavailable,
 )
 
-Response = TypeVar("Response")
-
 _log = logging.getLogger("penstock")
 
 # What a callback gets: a response, or an error.
@@ -43,7 +41,7 @@ GivesUp = Callable[[Error], bool]
 OnFailure = Callable[[Error, Way], None]
 
 
-class Method(Generic[Response]):
+class Method[Response]:
     """A method of the API. `once`: it must not be made again when its answer was lost."""
 
     __slots__ = ("once", "parse", "path")
@@ -63,7 +61,7 @@ class Calls:
         self.lock = threading.Lock()
         self.budget = _backoff.RetryBudget()
 
-    def ask(
+    def ask[Response](
         self,
         method: Method[Response],
         request: bytes,
@@ -295,7 +293,7 @@ class Call:
         except (InvalidArgument, FailedPrecondition) as error:
             connection.end()
             return self._done(error)
-        except (ValueError, Cancelled):  # the channel was closed in this moment
+        except ValueError, Cancelled:  # the channel was closed in this moment
             connection.end()
             return connection.run(self.send)
         self._future = future

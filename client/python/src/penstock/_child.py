@@ -83,7 +83,7 @@ def flush_output() -> None:
     for stream in (sys.stdout, sys.stderr):
         try:
             stream.flush()
-        except (AttributeError, OSError, ValueError):  # a missing or broken stream must not cost the outcome
+        except AttributeError, OSError, ValueError:  # a missing or broken stream must not cost the outcome
             pass
 
 

@@ -33,7 +33,7 @@ from penstock._many.wait import wait_all
 from penstock._modes.mode import BLOCKING, block_on
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, explain_queue_option, require_new_task, task_of_call
-from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
+from penstock._operations import FINISHED, FinishedState, Operation, TaskChange, TaskFilter
 from penstock._options import CallOptions, EnqueueOptions
 from penstock._output.models import StreamLink
 from penstock._output.reader import OutputStream, create_link
@@ -114,7 +114,7 @@ class Client:
     # Enqueueing.
 
     @overload
-    def enqueue(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> TaskId[T]: ...
+    def enqueue[T](self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> TaskId[T]: ...
     @overload
     def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]) -> TaskId[Any]: ...
     @explain_queue_option
@@ -159,7 +159,7 @@ class Client:
                 block_on(part.inputs.discard(error))
             raise
 
-    def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
+    def enqueue_many[T](self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none. `enqueue_all` takes any number."""
         call = AtomicEnqueue(tasks)
         if not call.taken:
@@ -172,7 +172,7 @@ class Client:
             for index, (result_type, enqueued) in enumerate(zip(call.result_types, results, strict=True))
         ]
 
-    def enqueue_all(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
+    def enqueue_all[T](self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues any number of tasks in order, in several atomic requests. `timeout` limits each request.
 
         If it stops early, it raises `errors.PartialEnqueue`, which has the IDs of the stored tasks.
@@ -180,7 +180,7 @@ class Client:
         return block_on(BulkEnqueue(self, TaskId, BLOCKING, timeout).run(tasks))
 
     @overload
-    def submit(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> Future[TaskId[T]]: ...
+    def submit[T](self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> Future[TaskId[T]]: ...
     @overload
     def submit(
         self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]
@@ -226,7 +226,7 @@ class Client:
     # The producer spool.
 
     @overload
-    def enqueue_or_spool(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> TaskId[T] | None: ...
+    def enqueue_or_spool[T](self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> TaskId[T] | None: ...
     @overload
     def enqueue_or_spool(
         self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]
@@ -259,7 +259,7 @@ class Client:
 
     # The result cache.
 
-    def fetch(self, task: NewTask[T], timeout: Seconds = 30.0) -> Fetched[T]:
+    def fetch[T](self, task: NewTask[T], timeout: Seconds = 30.0) -> Fetched[T]:
         """Enqueues a task and waits for its result. A small cached result takes one round trip. Errors as in `wait`."""
         steps = cache_results.fetch(self, require_new_task(task), self._core.deadline(timeout))
         return _call_sequence.run(steps, lambda call: call())
@@ -283,7 +283,7 @@ class Client:
         return awaited_result(self.wait_task(task, timeout), timeout, type)
 
     @overload
-    def wait_all(self, tasks: Iterable[TaskId[T]], timeout: Seconds = ...) -> list[T]: ...
+    def wait_all[T](self, tasks: Iterable[TaskId[T]], timeout: Seconds = ...) -> list[T]: ...
     @overload
     def wait_all(
         self, tasks: Iterable[str], timeout: Seconds = ..., *, type: Any = ..., return_exceptions: bool = ...
@@ -541,6 +541,6 @@ class Client:
         """
         return self._do(generic_call(method, request), timeout)
 
-    def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
+    def _do[T](self, operation: Operation[T], timeout: Seconds | None = None) -> T:
         deadline = self._core.deadline(timeout)
         return operation.read(self._core.calls.ask(operation.method, operation.request, deadline))

@@ -249,7 +249,7 @@ class Connection:
             ("grpc.keepalive_time_ms", 10_000),
             # Long, for the answer is only read when some code lets go of the interpreter's lock, or every few seconds.
             ("grpc.keepalive_timeout_ms", 15_000),
-            ("grpc.http2.ping_timeout_ms", 15_000),  # newer gRPC uses this one, whose default is a minute
+            ("grpc.http2.ping_timeout_ms", 15_000),  # its default is a minute
             ("grpc.keepalive_permit_without_calls", 1),
             ("grpc.http2.max_pings_without_data", 0),
             # Short: the library has pauses of its own, and gRPC fails calls in its pause without trying.

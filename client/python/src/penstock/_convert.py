@@ -8,18 +8,15 @@ from __future__ import annotations
 import dataclasses
 import datetime
 import functools
-import types
 import typing
 from collections.abc import Callable, Hashable, Mapping
-from typing import Any, TypeVar, Union, get_args, get_origin
+from typing import Any, Union, get_args, get_origin
 
 from google.protobuf.descriptor import EnumDescriptor, FieldDescriptor
 
 from penstock._names import check_names
 from penstock._times import set_duration, set_timestamp, to_datetime, to_timedelta
 from penstock.errors import InvalidArgument
-
-T = TypeVar("T")
 
 
 @functools.cache
@@ -40,14 +37,6 @@ def is_map(field: FieldDescriptor) -> bool:
     return field.message_type is not None and field.message_type.GetOptions().map_entry
 
 
-def is_repeated(message: Any, field: FieldDescriptor) -> bool:
-    # FieldDescriptor.label is going away, is_repeated is not there yet in older versions.
-    known = getattr(field, "is_repeated", None)
-    if known is not None:
-        return bool(known)
-    return bool(field.label == FieldDescriptor.LABEL_REPEATED)  # type: ignore[attr-defined]
-
-
 def assign(message: Any, name: str, value: Any, label: str = "") -> None:
     """Sets a field. InvalidArgument names it by `label`, its name by default."""
     label = label or name
@@ -57,7 +46,7 @@ def assign(message: Any, name: str, value: Any, label: str = "") -> None:
             target = getattr(message, name)
             for key, item in value.items():
                 target[key] = item
-        elif is_repeated(message, field):
+        elif field.is_repeated:
             if isinstance(value, str):
                 raise TypeError(f"must be a list, not one str: [{value!r}]")
             if field.enum_type is not None:
@@ -94,7 +83,7 @@ def _require_string(item: object) -> str | bytes:
     return item
 
 
-def read(made: type[T], message: Any) -> T:
+def read[T](made: type[T], message: Any) -> T:
     """A dataclass or TypedDict with the fields of the same names. Metadata `source` names another one, "spec.queue"."""
     return typing.cast(T, _reader(typing.cast(Hashable, made))(message))
 
@@ -127,7 +116,7 @@ def _reader(made: Hashable) -> Callable[[Any], Any]:
 def _value_reader(hint: Any) -> Callable[[Any, str], Any]:
     """Takes the message that has the field, and its name."""
     optional = False
-    if get_origin(hint) in (Union, types.UnionType):
+    if get_origin(hint) is Union:
         members = [member for member in get_args(hint) if member is not type(None)]
         optional = len(members) < len(get_args(hint))
         hint = members[0]

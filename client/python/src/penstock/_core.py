@@ -6,7 +6,7 @@ import asyncio
 import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from google.protobuf.message import Message
 
@@ -25,8 +25,6 @@ from penstock._tls import TlsOption
 from penstock._token import Token
 from penstock._waits import Waits
 from penstock.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument
-
-T = TypeVar("T")
 
 
 class Core:
@@ -80,7 +78,7 @@ class Core:
     def connect(self) -> Connection:
         return Connection(self._endpoint, self._tls, self._token)
 
-    def stream(self, path: str, request: Message, read: Callable[[bytes, bool], tuple[T, bool]]) -> Stream[T]:
+    def stream[T](self, path: str, request: Message, read: Callable[[bytes, bool], tuple[T, bool]]) -> Stream[T]:
         """Streams share their connections with the waits."""
         connection, release = self.waits.reserve()
         return Stream(connection, path, request, read, self.fail_fast, release)

@@ -8,18 +8,13 @@ from __future__ import annotations
 
 import functools
 import inspect
-import sys
 import types
+from annotationlib import Format
 from dataclasses import dataclass
 from inspect import Parameter
 from typing import Any
 
-if sys.version_info >= (3, 14):
-    from annotationlib import Format
-
-    signature_of = functools.partial(inspect.signature, annotation_format=Format.FORWARDREF)
-else:
-    signature_of = inspect.signature
+signature_of = functools.partial(inspect.signature, annotation_format=Format.FORWARDREF)
 
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 DECORATOR_NOTE = (

@@ -12,10 +12,9 @@ import sys
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import Any
 
 _log = logging.getLogger("penstock.worker")
-R = TypeVar("R")
 
 enqueues_immediately = ContextVar("penstock.enqueues_immediately", default=False)
 """Whether a plain enqueue is allowed inside a transaction."""
@@ -60,7 +59,7 @@ def ask_enclosing_thread() -> Future[bool] | None:
     return answer
 
 
-def around(function: Callable[..., R], *arguments: Any) -> R:
+def around[R](function: Callable[..., R], *arguments: Any) -> R:
     """Calls the function, and closes the thread's broken or expired connections before and after."""
     if not is_set_up():
         return function(*arguments)
@@ -71,7 +70,7 @@ def around(function: Callable[..., R], *arguments: Any) -> R:
         _close()
 
 
-async def around_async(awaitable: Awaitable[R]) -> R:
+async def around_async[R](awaitable: Awaitable[R]) -> R:
     """Gives the async ORM a thread for this attempt alone, as under ASGI, and closes that thread's connections.
 
     On asgiref's shared thread, one attempt would close a connection that another is using.
@@ -95,7 +94,7 @@ async def around_async(awaitable: Awaitable[R]) -> R:
 class ThreadPool(ThreadPoolExecutor):
     """Runs the functions that coroutine handlers pass to `asyncio.to_thread`."""
 
-    def submit(self, fn: Callable[..., R], /, *args: Any, **kwargs: Any) -> Future[R]:
+    def submit[R](self, fn: Callable[..., R], /, *args: Any, **kwargs: Any) -> Future[R]:
         return super().submit(around, lambda: fn(*args, **kwargs))
 
 

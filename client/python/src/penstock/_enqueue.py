@@ -206,7 +206,7 @@ class Enqueuer:
         try:
             start_daemon("penstock-sender", lambda: self._run_sender(senders))
             senders.running += 1
-        except RuntimeError:  # Python 3.12 starts no thread during shutdown, and one sender is enough
+        except RuntimeError:  # Python starts no thread during shutdown, and one sender is enough
             if not senders.running:
                 raise
 

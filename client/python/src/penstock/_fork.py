@@ -13,7 +13,6 @@ uWSGI's master, which is known to fork this way, a channel is open only during a
 from __future__ import annotations
 
 import contextlib
-import logging
 import os
 import sys
 import threading
@@ -22,8 +21,6 @@ import weakref
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
-
-import grpc
 
 from penstock._clock import monotonic
 from penstock.errors import FailedPrecondition
@@ -35,12 +32,7 @@ if TYPE_CHECKING:
 _THREADS_END = 0.2
 _TASKS = Path("/proc/self/task")
 _THREADS = ("event_engine", "grpc_", "default-exec", "resolver-exec", "lifeguard", "timer_manager")
-# The oldest grpcio that is known to discard inherited connections by itself.
-_FORK_SAFE_GRPC = (1, 86)
-_GRPC_IS_OLD = tuple(map(int, grpc.__version__.split(".")[:2])) < _FORK_SAFE_GRPC
 _ADVICE = "Start uWSGI with --lazy-apps or --py-call-uwsgi-fork-hooks; with other servers, connect only after the fork"
-
-_log = logging.getLogger("penstock")
 
 connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 _forked: list[Connection] = []
@@ -78,14 +70,7 @@ def _abandon_channels() -> None:
     _inherited.extend(links)
     for link in links:
         link.inherited = True
-    support_is_off = os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() in ("0", "false", "no")
-    _grpc_is_broken |= support_is_off or (_GRPC_IS_OLD and any(link.busy for link in links))
-    if _GRPC_IS_OLD:
-        _log.warning(
-            "this process inherited a connection, so grpcio %s may disrupt an unrelated socket. %s",
-            grpc.__version__,
-            _ADVICE,
-        )
+    _grpc_is_broken |= os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() in ("0", "false", "no")
 
 
 def require_working_grpc() -> None:
@@ -158,19 +143,8 @@ def _after_in_parent() -> None:
         connection.after_fork_in_parent()
 
 
-def _unshare_epoll() -> None:
-    try:
-        from penstock import _grpc_epoll
-
-        _grpc_epoll.unshare()
-    except (AttributeError, ImportError, OSError) as error:  # also a Python without ctypes or eventfd
-        _log.warning("grpcio %s may crash in this forked process; upgrade it: %s", grpc.__version__, error)
-
-
 def _after_in_child() -> None:
     global _one, _pid
-    if _GRPC_IS_OLD and sys.platform == "linux":
-        _unshare_epoll()
     _one = threading.Lock()
     _forked.clear()
     for connection in list(connections):

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock.errors import Error
-
-T = TypeVar("T")
 
 
 class Backend(Protocol):
@@ -41,7 +39,7 @@ async def aenqueue(backend: Backend, request: bytes) -> list[pb.EnqueueResult] |
         return error
 
 
-def answer(call: Callable[[], T]) -> T | Error:
+def answer[T](call: Callable[[], T]) -> T | Error:
     """The argument for a completion callback."""
     try:
         return call()

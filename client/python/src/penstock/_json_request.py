@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from google.protobuf import json_format
+from google.protobuf.message_factory import GetMessageClass
 
 from penstock._names import nearest
-from penstock._proto._pool import class_of
 from penstock.errors import InvalidArgument
 
 _BASE64 = re.compile(r"[A-Za-z0-9+/_-]*={0,2}")
@@ -25,7 +25,7 @@ def parse_request(descriptor: Any, request: object) -> Any:
     """Returns the message. Raises InvalidArgument, which names the invalid field."""
     checked = _check_message(descriptor, request, "")
     try:
-        return json_format.ParseDict(checked, class_of(descriptor)())
+        return json_format.ParseDict(checked, GetMessageClass(descriptor)())
     except (json_format.ParseError, OverflowError) as error:
         raise InvalidArgument(f"request: {error}", field="request") from None
 
@@ -58,8 +58,7 @@ def _check_field(field: Any, value: Any, path: str) -> Any:
         _expect(isinstance(value, Mapping), "a dict", value, path)
         entry = field.message_type.fields_by_name["value"]
         return {key: _check_value(entry, item, f"{path}.{key}") for key, item in value.items()}
-    # Protobuf 7 has only is_repeated, and Protobuf 4 only label.
-    if field.is_repeated if hasattr(field, "is_repeated") else field.label == field.LABEL_REPEATED:
+    if field.is_repeated:
         _expect(isinstance(value, list | tuple), "a list", value, path)
         return [_check_value(field, item, f"{path}[{index}]") for index, item in enumerate(value)]
     return _check_value(field, value, path)

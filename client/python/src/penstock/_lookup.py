@@ -11,7 +11,7 @@ from penstock import _operations as operations
 from penstock._calls import Method
 from penstock._convert import assign, read
 from penstock._core import Core
-from penstock._operations import CANCEL, EXPLAIN, GET, Operation, T
+from penstock._operations import CANCEL, EXPLAIN, GET, Operation
 from penstock._options import check_name
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
@@ -28,7 +28,7 @@ class Key(NamedTuple):
     task_type: str | None
     group: str | None
 
-    def fill(self, request: T) -> T:
+    def fill[T](self, request: T) -> T:
         for name, value in (("queue", self.queue), ("unique_key", self.unique_key)):
             if not isinstance(value, str) or not value:
                 raise InvalidArgument(f"{name}: must be a nonempty str, got {value!r}", field=name)
@@ -40,7 +40,7 @@ class Key(NamedTuple):
         return request
 
 
-def by_key(method: Method[Any], request: Any, key: Key, read: Callable[[Any], T]) -> Operation[T]:
+def by_key[T](method: Method[Any], request: Any, key: Key, read: Callable[[Any], T]) -> Operation[T]:
     return Operation(method, key.fill(request), read)
 
 

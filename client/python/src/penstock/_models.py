@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any, Literal
 
 from penstock import _payload
 from penstock._files.models import File
@@ -14,8 +14,6 @@ TaskState = Literal["scheduled", "blocked", "available", "running", "retryable",
 DeadReason = Literal["attempts_used_up", "rejected", "expired", "dropped", "timed_out", "quarantined", "child_failed"]
 AttemptOutcome = Literal["completed", "failed", "snoozed", "released", "lost", "cancelled", "stopped"]
 StopReason = Literal["mismatch", "invalid_step"]
-
-T = TypeVar("T")
 
 
 def _at(source: str) -> Any:
@@ -287,7 +285,7 @@ class Deletion:
 
 
 @dataclass(frozen=True, slots=True)
-class Page(Generic[T]):
+class Page[T]:
     """A part of a list."""
 
     items: list[T]

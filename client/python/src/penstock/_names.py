@@ -7,9 +7,7 @@ import functools
 import inspect
 import re
 from collections.abc import Callable, Collection, Iterable
-from typing import Any, TypeVar
-
-C = TypeVar("C", bound=type)
+from typing import Any
 
 # Our names, and what Celery, BullMQ, RQ and Dramatiq call them.
 _FOREIGN = {
@@ -64,7 +62,7 @@ def check_names(given: Iterable[str], known: Collection[str], what: str) -> None
             raise TypeError(f"{what} has no option {name!r}; " + (f"did you mean {near!r}?" if near else advice))
 
 
-def suggest_names(cls: C) -> C:
+def suggest_names[C: type](cls: C) -> C:
     """A class decorator that applies `check_names` to the constructor and the public methods that have no **kwargs."""
     for name, method in list(vars(cls).items()):
         public = name == "__init__" or not name.startswith("_")

@@ -3,25 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
+from typing import TYPE_CHECKING, Any, Unpack, cast
 
 from penstock._costs import normalize_costs
 from penstock._names import check_names, wrap_like
 from penstock._options import GRAPH, OPTION_NAMES, CallOptions, EnqueueOptions, override, without_timeout, write_task
 
 if TYPE_CHECKING:
-    import typing_extensions
-
     from penstock._client import Client
     from penstock._signature import Signature
 
-    R = typing_extensions.TypeVar("R", covariant=True, default=Any)
-else:
-    R = TypeVar("R", covariant=True)
-F = TypeVar("F", bound=Callable[..., Any])
 
-
-class NewTask(Generic[R]):
+class NewTask[R = Any]:
     """A task for `enqueue`, `enqueue_many`, `Context.enqueue` or a schedule. `Task.with_args` returns a typed one."""
 
     __slots__ = ("_client", "_result", "_signature", "options", "payload", "queue", "type")
@@ -96,7 +89,7 @@ def task_of_call(queue: str | NewTask, type: str | None, payload: Any, options: 
     return task
 
 
-def explain_queue_option(method: F) -> F:
+def explain_queue_option[F: Callable[..., Any]](method: F) -> F:
     """Replaces Python's "multiple values for argument" for `enqueue(task, queue=...)` with advice."""
 
     def call(*args: Any, **kwargs: Any) -> Any:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Generic, Literal, TypedDict, TypeVar
+from typing import Any, Literal, TypedDict
 
 from penstock import _models as models
 from penstock import _payload
@@ -22,10 +22,8 @@ from penstock._streams import Stream
 from penstock._times import Seconds, to_datetime
 from penstock.errors import InvalidArgument
 
-T = TypeVar("T")
 
-
-class Operation(Generic[T]):
+class Operation[T]:
     """One call and the value that it gives."""
 
     __slots__ = ("method", "read", "request")

@@ -83,7 +83,7 @@ def ask_placement(connection: Connection, way: Way) -> Placement | None:
         error = error_of(failure, way.turn.address)
         if isinstance(error, OtherPartition):
             return Placement(error.partitions)
-    except (ValueError, Cancelled):  # the channel was closed in this moment
+    except ValueError, Cancelled:  # the channel was closed in this moment
         pass
     finally:
         connection.end()

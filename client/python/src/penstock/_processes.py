@@ -273,7 +273,7 @@ class _Process:
                 elif kind == "flush_output":
                     values = (functools.partial(self._replies.send, *values),)
                 getattr(context._reporter, kind)(context._run, *values)
-        except (EOFError, OSError):
+        except EOFError, OSError:
             self.end(_POLL)
             return Outcome("retry", error_type="process", message=self._describe_end(), surprise=True), "broken", 0
         finally:

@@ -9,13 +9,14 @@ import sys
 import weakref
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
+from typing import Any, Concatenate, Unpack, overload
 
 from penstock import _definitions
 from penstock._binding import BoundHandler, Middleware
 from penstock._client import Client
 from penstock._context import Context
 from penstock._dead_events import DEAD_EVENT, DeadEvent, handler_for
+from penstock._decorators import signature_of
 from penstock._handlers import Handler, Signature, UnknownFields, Where
 from penstock._hooks import Failure, Hooks
 from penstock._names import suggest_names
@@ -23,14 +24,6 @@ from penstock._options import EnqueueOptions, check_name
 from penstock._references import remember
 from penstock._task import Task
 from penstock.errors import InvalidArgument
-
-P = ParamSpec("P")
-R = TypeVar("R")
-F = TypeVar("F", bound=Callable[..., Any])
-M = TypeVar("M", bound=Middleware)
-LifecycleHook = TypeVar("LifecycleHook", bound=Callable[[], object])
-EventHook = TypeVar("EventHook", bound=Callable[[DeadEvent], object])
-FailureHook = TypeVar("FailureHook", bound=Callable[[Context, Failure], object])
 
 _log = logging.getLogger("penstock.worker")
 _live: weakref.WeakValueDictionary[int, Handlers] = weakref.WeakValueDictionary()
@@ -92,13 +85,13 @@ class Handlers:
     ) -> _TaskDecorator: ...  # fmt: skip
 
     @overload
-    def task(self, type: Callable[Concatenate[Context, P], Awaitable[R]], /) -> Task[P, R]: ...
+    def task[**P, R](self, type: Callable[Concatenate[Context, P], Awaitable[R]], /) -> Task[P, R]: ...
     @overload
-    def task(self, type: Callable[Concatenate[Context, P], R], /) -> Task[P, R]: ...
+    def task[**P, R](self, type: Callable[Concatenate[Context, P], R], /) -> Task[P, R]: ...
     @overload
-    def task(self, type: Callable[P, Awaitable[R]], /) -> Task[P, R]: ...
+    def task[**P, R](self, type: Callable[P, Awaitable[R]], /) -> Task[P, R]: ...
     @overload
-    def task(self, type: Callable[P, R], /) -> Task[P, R]: ...
+    def task[**P, R](self, type: Callable[P, R], /) -> Task[P, R]: ...
 
     def task(
         self,
@@ -131,7 +124,7 @@ class Handlers:
 
         return decorate(type) if callable(type) else decorate
 
-    def handler(
+    def handler[F: Callable[..., Any]](
         self,
         type: str,
         *,
@@ -157,7 +150,7 @@ class Handlers:
 
         return decorate
 
-    def batch(
+    def batch[F: Callable[..., Any]](
         self,
         type: str,
         *,
@@ -193,7 +186,7 @@ class Handlers:
 
         return decorate
 
-    def use(self, middleware: M) -> M:
+    def use[M: Middleware](self, middleware: M) -> M:
         """Wraps these handlers, and the included ones, in a sync or async context manager. The first is the outermost.
 
         It is called with the task's `Context`. An exception that it raises counts as the handler's.
@@ -206,23 +199,25 @@ class Handlers:
             )
         return self._register("middleware", self._middleware, middleware, "context")
 
-    def on_start(self, hook: LifecycleHook) -> LifecycleHook:
+    def on_start[LifecycleHook: Callable[[], object]](self, hook: LifecycleHook) -> LifecycleHook:
         """Calls the hook before the first task, in the worker and in each child process. An exception fails the start."""
         return self._register("on_start", self._hooks.start, hook)
 
-    def on_stop(self, hook: LifecycleHook) -> LifecycleHook:
+    def on_stop[LifecycleHook: Callable[[], object]](self, hook: LifecycleHook) -> LifecycleHook:
         """Calls the hook after the last task, in the worker and in each child process that exits normally."""
         return self._register("on_stop", self._hooks.stop, hook)
 
-    def on_failed(self, hook: FailureHook) -> FailureHook:
+    def on_failed[FailureHook: Callable[[Context, Failure], object]](self, hook: FailureHook) -> FailureHook:
         """Calls `hook(context, failure)` after the broker has recorded a failed attempt of one of these handlers."""
         return self._register("on_failed", self._hooks.failed, hook, "context", "failure")
 
-    def on_dead(self, hook: FailureHook) -> FailureHook:
+    def on_dead[FailureHook: Callable[[Context, Failure], object]](self, hook: FailureHook) -> FailureHook:
         """Calls `hook(context, failure)` in one worker when a task of these handlers becomes dead, whatever the cause."""
         return self._register("on_dead", self._hooks.dead, hook, "context", "failure")
 
-    def on_dead_event(self, queue: str, *queues: str) -> Callable[[EventHook], EventHook]:
+    def on_dead_event[EventHook: Callable[[DeadEvent], object]](
+        self, queue: str, *queues: str
+    ) -> Callable[[EventHook], EventHook]:
         """Calls `hook(event)` for every dead task that is reported to these event queues, which the worker then serves.
 
         The hook runs as a task, so an exception retries it. A worker can have one such hook.
@@ -236,10 +231,10 @@ class Handlers:
 
         return decorate
 
-    def _register(self, role: str, functions: list[Any], function: F, *parameters: str) -> F:
+    def _register[F: Callable[..., Any]](self, role: str, functions: list[Any], function: F, *parameters: str) -> F:
         self._check_open(role)
         try:
-            inspect.signature(function, follow_wrapped=False).bind(*parameters)
+            signature_of(function, follow_wrapped=False).bind(*parameters)
         except TypeError:
             raise TypeError(f"{role}: {function!r} must be callable as f({', '.join(parameters)})") from None
         except ValueError:  # a built-in function without a signature
@@ -339,12 +334,12 @@ class _TaskDecorator:
     """What `task(type)` gives, as type checkers see it."""
 
     @overload
-    def __call__(self, function: Callable[Concatenate[Context, P], Awaitable[R]], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, function: Callable[Concatenate[Context, P], Awaitable[R]], /) -> Task[P, R]: ...
     @overload
-    def __call__(self, function: Callable[Concatenate[Context, P], R], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, function: Callable[Concatenate[Context, P], R], /) -> Task[P, R]: ...
     @overload
-    def __call__(self, function: Callable[P, Awaitable[R]], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, function: Callable[P, Awaitable[R]], /) -> Task[P, R]: ...
     @overload
-    def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
+    def __call__[**P, R](self, function: Callable[P, R], /) -> Task[P, R]: ...
     def __call__(self, function: Any, /) -> Any:
         raise NotImplementedError

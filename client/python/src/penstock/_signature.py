@@ -69,7 +69,7 @@ class ReturnType:
         """The annotation of the values that are encoded. One that is unavailable at run time counts as Any."""
         try:
             hint = self._evaluate(self._returns)
-        except (NameError, AttributeError, TypeError):
+        except NameError, AttributeError, TypeError:
             return Any
         while hasattr(kind := typing.get_origin(hint) or hint, "__await__") and isinstance(kind, type):
             hint = (typing.get_args(hint) or (Any,))[-1 if kind is Coroutine else 0]
@@ -162,7 +162,7 @@ class Signature(ReturnType):
             hint = self._evaluate(parameter.annotation, extras=True)
             if hint is not Context:
                 codec_for(hint)
-        except (NameError, AttributeError, TypeError):
+        except NameError, AttributeError, TypeError:
             hint = Any
         return parameter.replace(annotation=hint)
 
@@ -262,7 +262,7 @@ class Signature(ReturnType):
             except MissingType as error:
                 suggestion = f"list[{suggest_type(value)}]" if self._batch else suggest_type(value)
                 raise error.with_remedy(f"annotate it in {self._name}, as in `{name}: {suggestion}`") from None
-            except (PayloadError, TypeError, RecursionError):
+            except PayloadError, TypeError, RecursionError:
                 continue  # the caller may pass the JSON form of a typed value, which the worker decodes
 
     def is_untyped(self, name: str) -> bool:
@@ -359,7 +359,7 @@ class Signature(ReturnType):
 
 def _without(hint: Any, *kinds: type) -> Any:
     """Removes the subclasses of `kinds` from a union. Any remains if nothing else does."""
-    members = typing.get_args(hint) if typing.get_origin(hint) in (typing.Union, types.UnionType) else (hint,)
+    members = typing.get_args(hint) if typing.get_origin(hint) is typing.Union else (hint,)
     kept = tuple(each for each in members if not (isinstance(each, type) and issubclass(each, kinds)))
     return hint if kept == members else typing.Union[kept] if kept else Any  # noqa: UP007 - built at run time
 

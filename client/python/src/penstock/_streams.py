@@ -7,7 +7,7 @@ import math
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import grpc
 from google.protobuf.message import Message
@@ -18,8 +18,6 @@ from penstock._connection import Connection, Way
 from penstock._link import Link
 from penstock._status import is_refused_for_now
 from penstock.errors import Cancelled, Error, InvalidArgument, Unauthenticated, Unavailable
-
-T = TypeVar("T")
 
 # A stream that lasted this many seconds resets the backoff. A message does not: a proxy may cut each stream after one.
 _STABLE = 1.0
@@ -55,7 +53,7 @@ class Waiting:
         """Any thread calls this after it has set `closed`."""
 
 
-class Stream(Generic[T]):
+class Stream[T]:
     """Iterate over it, and close it when you have seen enough: it is a context manager too. Any thread may close it."""
 
     def __init__(

@@ -5,14 +5,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 _log = logging.getLogger("penstock")
 
 
-class Submitted(Future[T]):
+class Submitted[T](Future[T]):
     """Its error is logged if nobody asked for it, or a task would be lost without a word."""
 
     _asked = False

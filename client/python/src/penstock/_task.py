@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, SupportsIndex, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, SupportsIndex, Unpack
 
 from penstock import _payload
 from penstock._admin import ScheduleSettings
@@ -25,9 +25,6 @@ from penstock._waits import awaited_result
 from penstock._workflows.graph import STEP_OPTIONS, StepOptions
 from penstock.errors import InvalidArgument
 
-P = ParamSpec("P")
-R = TypeVar("R")
-
 _OPTIONS = OPTION_NAMES | STEP_OPTIONS | {"queue", "step_name"}
 _DECORATOR_OPTIONS = OPTION_NAMES | {"queue", "type", "max_concurrency", "processes", "kill_grace", "unknown_fields"}
 _CELERY_METHODS = {"delay": "enqueue(...)", "apply_async": "options(...).enqueue(...)", "s": "with_args(...)"}
@@ -38,7 +35,7 @@ class _Options(EnqueueOptions, StepOptions, total=False):
     """The name of the step in a `Workflow`. Default: the name of the function."""
 
 
-class Task(Generic[P, R]):
+class Task[**P, R]:
     """A function that a worker runs, and that a producer enqueues with the function's own arguments."""
 
     def __init__(

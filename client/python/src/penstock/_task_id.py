@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from penstock import _call_sequence
 from penstock._cache import results
@@ -18,8 +18,6 @@ if TYPE_CHECKING:
     from penstock._files.readers import AsyncFileReader, FileReader
     from penstock._output.reader import AsyncOutputStream, OutputStream
     from penstock._times import Seconds
-
-R = TypeVar("R")
 
 
 class EnqueuedTask(str):
@@ -50,7 +48,7 @@ class EnqueuedTask(str):
             raise AttributeError(f"a task ID has no attribute {name!r}{advice}")
 
 
-class TaskId(EnqueuedTask, Generic[R]):
+class TaskId[R](EnqueuedTask):
     """Of a `Client`."""
 
     __slots__ = ("_client", "_result")
@@ -85,7 +83,7 @@ class TaskId(EnqueuedTask, Generic[R]):
         return self._client.file_link(self, name, input=input, lifetime=lifetime)
 
 
-class AsyncTaskId(EnqueuedTask, Generic[R]):
+class AsyncTaskId[R](EnqueuedTask):
     """Of an `AsyncClient`."""
 
     __slots__ = ("_client", "_result")
@@ -122,10 +120,9 @@ class AsyncTaskId(EnqueuedTask, Generic[R]):
         return await self._client.file_link(self, name, input=input, lifetime=lifetime)
 
 
-Made = TypeVar("Made", TaskId[Any], AsyncTaskId[Any])
-
-
-def make_id(kind: type[Made], enqueued: Any, client: Any, result: Any, part: Part | None, index: int = 0) -> Made:
+def make_id[Made: (TaskId[Any], AsyncTaskId[Any])](
+    kind: type[Made], enqueued: Any, client: Any, result: Any, part: Part | None, index: int = 0
+) -> Made:
     """Of a task_service.proto EnqueueResult."""
     made = kind(enqueued.task_id)
     made.duplicate = enqueued.duplicate

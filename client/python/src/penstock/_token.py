@@ -105,7 +105,7 @@ class Token:
 
         try:
             start_daemon("penstock-token", invoke)
-        except RuntimeError:  # Python 3.12 starts no thread during shutdown
+        except RuntimeError:  # Python starts no thread during shutdown
             invoke()
         return renewal
 

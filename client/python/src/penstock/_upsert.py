@@ -10,10 +10,10 @@ from typing import Any
 from penstock import _admin as admin
 from penstock import _admin_models as models
 from penstock._new_task import NewTask, require_new_task
-from penstock._operations import Operation, T
+from penstock._operations import Operation
 from penstock.errors import AlreadyExists, InvalidArgument, NotFound
 
-Steps = Generator[Operation[Any], Any, T]
+type Steps[T] = Generator[Operation[Any], Any, T]
 """Yields calls. The client sends back the result of each, or throws in its error."""
 
 SCHEDULE_DEFAULTS: admin.ScheduleSettings = {"start_within": 0, "catch_up": "one", "overlap": "allow", "note": ""}
@@ -37,12 +37,12 @@ def schedule(name: str, task: NewTask, reset: Iterable[str], settings: Mapping[s
     return _upsert(admin.update_schedule(name, task, reset, change), create)
 
 
-def _call(operation: Operation[T]) -> Steps[T]:
+def _call[T](operation: Operation[T]) -> Steps[T]:
     result: T = yield operation
     return result
 
 
-def _upsert(update: Operation[T], create: Operation[T]) -> Steps[T]:
+def _upsert[T](update: Operation[T], create: Operation[T]) -> Steps[T]:
     create.method = copy.copy(create.method)
     create.method.once = False
     while True:

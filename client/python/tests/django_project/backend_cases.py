@@ -9,12 +9,13 @@ from typing import Any
 
 import pytest
 from django.db.transaction import atomic, set_rollback
+from django.tasks import signals
+from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
 
 import penstock
 from notes.tasks.framework import add, add_async, by_number, not_json, parse, third_time
 from penstock.django import enqueue_immediately, project
-from penstock.django._tasks_api import TaskResultDoesNotExist, signals
 from penstock.testing import TestBroker, TestQueue
 
 pytestmark = pytest.mark.usefixtures("penstock_broker")

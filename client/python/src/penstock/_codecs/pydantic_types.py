@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import inspect
 from typing import Any, get_origin
 
 import pydantic
@@ -16,10 +15,6 @@ from penstock._codecs.untyped import to_plain
 from penstock._payload import decode_json
 from penstock.errors import PayloadError
 
-# Since Pydantic 2.11, an aliased field can also be read by its name.
-_READ: dict[str, Any] = (
-    {"by_name": True} if "by_name" in inspect.signature(pydantic.TypeAdapter.validate_json).parameters else {}
-)
 # Tried in order. The second omits computed fields; the third is for aliases that apply in one direction only.
 _WRITE: tuple[dict[str, Any], ...] = (
     {"by_alias": True},
@@ -88,7 +83,7 @@ class Pydantic(Codec):
 
     def _validate(self, data: bytes, place: str) -> Any:
         try:
-            return self._adapter.validate_json(data, **_READ)
+            return self._adapter.validate_json(data, by_name=True)
         except pydantic.ValidationError as error:
             first = error.errors()[0]
             path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])

@@ -17,8 +17,6 @@ from penstock._codecs import constraints, containers, records, scalars, unions
 from penstock._codecs.base import Codec, mismatch, reject
 from penstock._codecs.plain import ANY
 
-T = TypeVar("T")
-
 # The class that is decoded for each annotation.
 _ARRAYS: dict[Any, type] = {
     **{kind: kind for kind in (list, tuple, set, frozenset, collections.deque)},
@@ -27,7 +25,7 @@ _ARRAYS: dict[Any, type] = {
     abc.MutableSet: set,
 }
 _DICTIONARIES: dict[Any, type] = {
-    **{kind: kind for kind in (dict, collections.OrderedDict, collections.Counter)},
+    **{kind: kind for kind in (dict, frozendict, collections.OrderedDict, collections.Counter)},
     **dict.fromkeys((abc.Mapping, abc.MutableMapping), dict),
 }
 _QUALIFIERS = ("Final", "Required", "NotRequired", "ReadOnly")
@@ -35,7 +33,7 @@ _QUALIFIERS = ("Final", "Required", "NotRequired", "ReadOnly")
 registered: dict[type, Codec] = {}
 
 
-def register_codec(type: type[T], *, encode: abc.Callable[[T], Any], decode: abc.Callable[[Any], T]) -> None:
+def register_codec[T](type: type[T], *, encode: abc.Callable[[T], Any], decode: abc.Callable[[Any], T]) -> None:
     """Makes a class usable in arguments, results and checkpoints.
 
     `encode` returns a JSON value, and `decode` restores the object from it. Call this in producers and workers, before
@@ -143,7 +141,7 @@ def _make(annotation: Any) -> Codec:
         return _Alias(kind, arguments)
     if kind is typing.Annotated or (arguments and getattr(kind, "_name", None) in _QUALIFIERS):
         return constraints.constrain(codec_for(arguments[0]), arguments[1:])
-    if kind is typing.Union or kind is types.UnionType:
+    if kind is typing.Union:
         members = [member for member in arguments if member is not type(None)]
         inner = codec_for(members[0]) if len(members) == 1 else unions.OneOf(members, codec_for)
         return unions.Nullable(inner) if type(None) in arguments else inner

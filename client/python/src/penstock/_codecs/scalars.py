@@ -97,7 +97,7 @@ class Bytes(Codec):
     def decode(self, value: Any, place: str) -> Any:
         try:
             return self._kind(b"" if value is None else base64.b64decode(value, validate=True))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             mismatch(value, place, "a Base64 string")
 
 

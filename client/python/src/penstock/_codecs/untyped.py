@@ -30,7 +30,7 @@ def dumps(value: Any, place: str) -> bytes:
         if _CONVERTED_KEY.search(text):
             _check_keys(text)
         return text.encode()
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         pass  # The slower path converts dict keys, or finds the field to report.
     plain = to_plain(value, place)
     try:
@@ -44,7 +44,7 @@ def dumps_if_plain(value: Any) -> bytes | None:
     try:
         text = _encode(value, _refuse)
         return None if _CONVERTED_KEY.search(text) and not penstock._codecs.plain.is_plain(value) else text.encode()
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         return None
 
 
@@ -120,7 +120,7 @@ def _by_class(value: Any, place: str = "") -> Any:
     if dataclasses.is_dataclass(kind):
         try:
             return resolve.codec_for(kind).encode(value, place)
-        except (TypeError, RecursionError):  # The receiver may use another class, so the annotations are not binding.
+        except TypeError, RecursionError:  # The receiver may use another class, so the annotations are not binding.
             return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if isinstance(value, datetime.datetime) and value.utcoffset() is None:
         reject(

@@ -118,7 +118,7 @@ async def _position(stream: Any) -> int | None:
     try:
         position = owner.tell()
         return int(await position if inspect.isawaitable(position) else position)
-    except (AttributeError, NotImplementedError, OSError):  # it cannot seek
+    except AttributeError, NotImplementedError, OSError:  # it cannot seek
         return None
 
 

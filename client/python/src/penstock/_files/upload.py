@@ -6,7 +6,7 @@ import contextlib
 import hashlib
 from collections import deque
 from collections.abc import Iterable
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from penstock._convert import read
 from penstock._files.channel import Channel
@@ -16,8 +16,6 @@ from penstock._files.sources import Source
 from penstock._modes.replies import Reply
 from penstock._proto import file_service_pb2 as pb
 from penstock.errors import Error
-
-C = TypeVar("C", bound=Channel)
 
 _FIRST_PART = 64 << 10
 _FILES_IN_FLIGHT = 16
@@ -31,7 +29,7 @@ class _Unconfirmed(NamedTuple):
     files: list[File]
 
 
-class Uploads(Generic[C]):
+class Uploads[C: Channel]:
     """The uploads of one call. As a context manager, it aborts them if its block fails."""
 
     def __init__(self, channel: C, keep_for: int | None = None) -> None:

@@ -6,7 +6,7 @@ import os
 import time
 from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from penstock import _intercept, _outgoing, _tracing
 from penstock._clock import monotonic
@@ -24,7 +24,7 @@ from penstock._new_task import NewTask, require_new_task
 from penstock._options import varint
 from penstock._proto import task_service_pb2 as pb
 from penstock._status import is_definite, is_refused_for_now, of_one_task, with_size_advice
-from penstock._task_id import Made, make_id
+from penstock._task_id import AsyncTaskId, TaskId, make_id
 from penstock._times import Seconds
 from penstock.errors import Error, PartialEnqueue, TaskDead, Unauthenticated
 
@@ -57,7 +57,7 @@ class _Entry(NamedTuple):
         return b"\x12" + varint(len(spec)) + spec
 
 
-class BulkEnqueue(Generic[Made]):
+class BulkEnqueue[Made: (TaskId[Any], AsyncTaskId[Any])]:
     """One call."""
 
     def __init__(self, client: Client | AsyncClient, kind: type[Made], mode: Mode, timeout: Seconds | None) -> None:

@@ -250,5 +250,5 @@ class _Room:
     def __init__(self, writer: Writer) -> None:
         self._writer = writer
 
-    def __await__(self) -> Generator[Any, None, None]:
+    def __await__(self) -> Generator[Any]:
         return self._writer.wait_for_room().__await__()

@@ -116,7 +116,7 @@ def _layer(file: object) -> int:
 def _is_output_file(file: Any) -> bool:
     try:
         return bool(not file.closed and file.writable() and file.fileno() > 2)
-    except (AttributeError, OSError, ValueError):  # detached, or in memory
+    except AttributeError, OSError, ValueError:  # detached, or in memory
         return False
 
 

@@ -34,7 +34,7 @@ class ForkedProcess:
                 return False
             try:
                 return os.pread(self._stat, 128, 0).rpartition(b") ")[2][:1] not in b"ZX"
-            except (ProcessLookupError, FileNotFoundError):
+            except ProcessLookupError, FileNotFoundError:
                 return False
 
     def join(self, timeout: float) -> None:

@@ -36,24 +36,12 @@ def load(file: str) -> dict[str, Any]:
 
 def _with_nested_classes(message: Any) -> Any:
     """Only Protobuf's upb backend provides nested messages as attributes by itself."""
-    result = class_of(message)
+    result = message_factory.GetMessageClass(message)
     for name, nested in message.nested_types_by_name.items():
         setattr(result, name, _with_nested_classes(nested))
     return result
 
 
-def find_service(full_name: str) -> tuple[Any, descriptor_pb2.ServiceDescriptorProto]:
-    """Returns a service's descriptor and declaration, or raises KeyError.
-
-    In Protobuf 4 only the declaration says which methods stream.
-    """
-    service = _pool.FindServiceByName(full_name)
-    declaration = descriptor_pb2.ServiceDescriptorProto()
-    service.CopyToProto(declaration)
-    return service, declaration
-
-
-def class_of(message: Any) -> Any:
-    if hasattr(message_factory, "GetMessageClass"):
-        return message_factory.GetMessageClass(message)
-    return message_factory.MessageFactory(_pool).GetPrototype(message)  # type: ignore[attr-defined]  # before 4.22
+def find_service(full_name: str) -> Any:
+    """Returns a service's descriptor, or raises KeyError."""
+    return _pool.FindServiceByName(full_name)

@@ -22,7 +22,7 @@ class Batch:
                 break
             try:
                 body, tasks = directory.read(name)
-            except (OSError, DataLoss):  # reported when this file starts a batch
+            except OSError, DataLoss:  # reported when this file starts a batch
                 break
             if tasks == 0:  # invalid, which the number of results would not show
                 break

@@ -56,7 +56,7 @@ class Drainer:
         try:
             atexit.register(self._stop, _STOP_GRACE)
             start_daemon("penstock-spool", self._run)
-        except RuntimeError as error:  # Python 3.12 starts no thread during shutdown
+        except RuntimeError as error:  # Python starts no thread during shutdown
             _log.warning("this process does not deliver the spool %s: %s", self._directory.path, error)
 
     def close(self, *, wait: bool) -> None:
@@ -68,7 +68,7 @@ class Drainer:
         if self._pid != os.getpid():  # a forked child inherits exit handlers
             return
         if grace and not self._stopped.is_set() and _intercept.current is None:
-            # The warning below reports a failure. From Python 3.12 on, a call at exit may fail to start a thread.
+            # The warning below reports a failure. A call at exit may fail to start a thread.
             with contextlib.suppress(Error, RuntimeError):
                 self.flush(monotonic() + self._final_flush)
         self._stopped.set()

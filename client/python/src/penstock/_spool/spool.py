@@ -90,7 +90,7 @@ class Spool:
             request.spool.SetInParent()
             try:
                 response = self._calls.ask(ENQUEUE_MANY, request.SerializeToString(), deadline)
-            except (Unavailable, DeadlineExceeded):
+            except Unavailable, DeadlineExceeded:
                 request.ClearField("spool")  # The file keeps the request id, in case the broker has stored the task.
             else:
                 self._directory.note_installation(response.installation)

@@ -102,7 +102,7 @@ def split_rows(rows: Iterable[OutboxRow]) -> Iterator[list[OutboxRow]]:
 def _autocommits(connection: Any) -> bool:
     if hasattr(connection, "is_in_transaction"):  # asyncpg
         return not connection.is_in_transaction()
-    if hasattr(connection, "in_transaction"):  # sqlite3, which has `autocommit` since Python 3.12, or MySQL Connector
+    if hasattr(connection, "in_transaction"):  # sqlite3, which also has `autocommit`, or MySQL Connector
         begins = getattr(connection, "isolation_level", "") is not None
         return not connection.in_transaction and (not begins or getattr(connection, "autocommit", None) is True)
     if any(base.__module__.startswith("MySQLdb.") for base in connection.__class__.__mro__):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterable, Iterable, Mapping
 from operator import length_hint
-from typing import Any, TypeVar
+from typing import Any
 
 from penstock import _intercept, _tracing
 from penstock._client import Client
@@ -16,15 +16,13 @@ from penstock._transactional.check import check_row
 from penstock._transactional.drivers import Writer, split_rows
 from penstock._transactional.prepared import LastingUploads, Prepared, prepare
 from penstock._transactional.row import to_row
-from penstock._transactional.uid import AnyUid, AsyncUid, Uid, make_uid
+from penstock._transactional.uid import AsyncUid, Uid, make_uid
 from penstock.errors import FailedPrecondition, InvalidArgument
-
-T = TypeVar("T")
 
 _END: Any = object()
 
 
-def enqueue_in(tx: object, task: NewTask[T], *, table: str = "penstock_outbox") -> TaskId[T]:
+def enqueue_in[T](tx: object, task: NewTask[T], *, table: str = "penstock_outbox") -> TaskId[T]:
     """Inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once.
 
     `tx` is the connection, cursor or session that has the transaction. Returns the row's uid, which works wherever a
@@ -33,17 +31,17 @@ def enqueue_in(tx: object, task: NewTask[T], *, table: str = "penstock_outbox") 
     return block_on(_insert(_synchronous(tx, table, "enqueue_in"), [task], Uid, is_bulk=False))[0]
 
 
-def enqueue_all_in(tx: object, tasks: Iterable[NewTask[T]], *, table: str = "penstock_outbox") -> list[TaskId[T]]:
+def enqueue_all_in[T](tx: object, tasks: Iterable[NewTask[T]], *, table: str = "penstock_outbox") -> list[TaskId[T]]:
     """Like `enqueue_in`, for any number of tasks. It validates all before the first insert, and returns their uids."""
     return list(block_on(_insert(_synchronous(tx, table, "enqueue_all_in"), tasks, Uid, is_bulk=True)))
 
 
-async def aenqueue_in(tx: object, task: NewTask[T], *, table: str = "penstock_outbox") -> AsyncTaskId[T]:
+async def aenqueue_in[T](tx: object, task: NewTask[T], *, table: str = "penstock_outbox") -> AsyncTaskId[T]:
     """Like `enqueue_in`, for asyncpg and the asynchronous classes of psycopg and SQLAlchemy."""
     return (await _insert(_asynchronous(tx, table, "enqueue_in"), [task], AsyncUid, is_bulk=False))[0]
 
 
-async def aenqueue_all_in(
+async def aenqueue_all_in[T](
     tx: object, tasks: Iterable[NewTask[T]] | AsyncIterable[NewTask[T]], *, table: str = "penstock_outbox"
 ) -> list[AsyncTaskId[T]]:
     """Like `enqueue_all_in`, for the drivers of `aenqueue_in`."""
@@ -62,7 +60,9 @@ def _asynchronous(tx: object, table: str, function: str) -> Writer:
     return writer
 
 
-async def _insert(writer: Writer, tasks: Any, kind: type[AnyUid], *, is_bulk: bool) -> list[AnyUid]:
+async def _insert[AnyUid: (Uid, AsyncUid)](
+    writer: Writer, tasks: Any, kind: type[AnyUid], *, is_bulk: bool
+) -> list[AnyUid]:
     """It yields only for an asynchronous writer. It reads the files of a task before it takes the next task."""
     is_async = writer.is_async and isinstance(tasks, AsyncIterable)
     items: Any = aiter(tasks) if is_async else iter(tasks)

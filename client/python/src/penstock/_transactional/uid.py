@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any
 
 from penstock._async_client import AsyncClient
 from penstock._client import Client
@@ -28,10 +28,7 @@ class AsyncUid(AsyncTaskId[Any]):
         return (self._own_client or default_client()).as_async()
 
 
-AnyUid = TypeVar("AnyUid", Uid, AsyncUid)
-
-
-def make_uid(kind: type[AnyUid], uid: str, client: Client | None, result: Any) -> AnyUid:
+def make_uid[AnyUid: (Uid, AsyncUid)](kind: type[AnyUid], uid: str, client: Client | None, result: Any) -> AnyUid:
     """It lacks `duplicate` and `replaced`, which nobody knows yet."""
     made = kind(uid)
     made._own_client, made._result, made._type, made._lookup = client, result, "", None

@@ -22,8 +22,8 @@ from penstock._transport import pollers
 from penstock._transport.standard import PACKAGE, Duplex, Transport
 
 _cygrpc: Any = sys.modules.get("grpc._cython.cygrpc")
-# Raise the upper bound together with grpcio in dev-requirements.txt.
-_TESTED_VERSIONS = tuple(f"1.{minor}." for minor in range(51, 86 + 1))
+# Add a version together with grpcio in dev-requirements.txt.
+_TESTED_VERSIONS = ("1.86.",)
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 _CANCELLED = (grpc.StatusCode.CANCELLED.value[0], "Locally cancelled by application!")
 _NO_FLAGS = 0

@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from penstock._clock import monotonic
 from penstock._loop import running_loop, waiter
@@ -15,8 +15,6 @@ from penstock._workflows.call import Branch, Call, enclosing_step
 from penstock._workflows.exceptions import Suspended
 from penstock._workflows.fan_out import PAGE_TASKS
 from penstock._workflows.runtime import Runtime, timed_out
-
-T = TypeVar("T")
 
 # How long a function that has timed out gets to clean up before its step continues without it.
 _CLEANUP_TIME = 0.5
@@ -30,7 +28,7 @@ class Awaiting(Runtime):
         root = self._journal.context._root
         return isinstance(root, asyncio.Task) and root.get_loop() is branch.get_loop()
 
-    async def perform(self, step: Callable[..., Awaitable[T]], *args: Any) -> T:
+    async def perform[T](self, step: Callable[..., Awaitable[T]], *args: Any) -> T:
         if enclosing_step.get() is not None:
             return await step(*args)
         scheduler, task = self._scheduler, self._branch()
@@ -44,7 +42,7 @@ class Awaiting(Runtime):
         finally:
             scheduler.in_step.discard(task)
 
-    def expect_await(self, name: str, step: Callable[[], Awaitable[T]]) -> Coroutine[Any, Any, T]:
+    def expect_await[T](self, name: str, step: Callable[[], Awaitable[T]]) -> Coroutine[Any, Any, T]:
         """Like `perform`, for a step with children, which the handler must not forget."""
 
         async def start() -> T:
@@ -55,7 +53,7 @@ class Awaiting(Runtime):
         self._scheduler.unstarted[coroutine] = name
         return coroutine
 
-    async def _wait(self, future: Future[T], grace: float = 0) -> T:
+    async def _wait[T](self, future: Future[T], grace: float = 0) -> T:
         context = self._journal.context
         try:
             if not future.done():
@@ -96,10 +94,10 @@ class Awaiting(Runtime):
                 raise
             return delivered
 
-    async def _await(self, name: str, value: Awaitable[T]) -> T:
+    async def _await[T](self, name: str, value: Awaitable[T]) -> T:
         return await value
 
-    async def _within(self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T:
+    async def _within[T](self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T:
         async def timed() -> T:
             start = monotonic()
             value = await body
@@ -164,6 +162,6 @@ def _is_not_suspension(record: logging.LogRecord) -> bool:
 logging.getLogger("asyncio").addFilter(_is_not_suspension)
 
 
-async def _as_async(items: Iterable[T]) -> AsyncIterable[T]:
+async def _as_async[T](items: Iterable[T]) -> AsyncIterable[T]:
     for item in items:
         yield item

@@ -7,7 +7,7 @@ import contextvars
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from penstock import _django_connections
 from penstock._context import Context
@@ -15,8 +15,6 @@ from penstock._modes.mode import block_on
 from penstock._outcome import Cancelled
 from penstock._workflows.call import Branch
 from penstock._workflows.runtime import Runtime, timed_out
-
-T = TypeVar("T")
 
 
 def wait_unless_cancelled(context: Context, future: Future[Any]) -> None:
@@ -33,7 +31,7 @@ class Blocking(Runtime):
     def _is_replayable(self, branch: Branch) -> bool:
         return branch is self._journal.context._root
 
-    async def _wait(self, future: Future[T], grace: float = 0) -> T:
+    async def _wait[T](self, future: Future[T], grace: float = 0) -> T:
         with contextlib.suppress(Cancelled):  # a child process raises it from a signal handler
             wait_unless_cancelled(self._journal.context, future)
         with contextlib.suppress(TimeoutError):
@@ -44,12 +42,12 @@ class Blocking(Runtime):
     async def _yield(self) -> None:
         """A blocking handler has no other branch."""
 
-    async def _await(self, name: str, value: Awaitable[T]) -> T:
+    async def _await[T](self, name: str, value: Awaitable[T]) -> T:
         if isinstance(value, Coroutine):
             value.close()
         self._journal.refuse(name, "the function returned an awaitable; make the handler async and await the step")
 
-    async def _within(self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T:
+    async def _within[T](self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T:
         """A thread cannot be stopped safely, so the function gets its own, which is left behind at the timeout."""
         result: Future[T] = Future()
 

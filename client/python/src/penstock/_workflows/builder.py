@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import itertools
 from collections.abc import Iterable, Mapping
-from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
+from typing import Any, Concatenate, Unpack, overload
 
 from penstock import _payload
 from penstock._client import Client
@@ -26,10 +26,6 @@ from penstock._times import Seconds
 from penstock._workflows.children import queue_of
 from penstock._workflows.graph import STEP_OPTIONS, Graph, Step, StepOptions
 from penstock.errors import InvalidArgument, PayloadError
-
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
 
 
 @suggest_names
@@ -64,21 +60,23 @@ class Workflow:
     # Adding steps.
 
     @overload
-    def add(self, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Step[R]: ...
+    def add[**P, R](self, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Step[R]: ...
     @overload
-    def add(self, task: Task[..., R], /, *args: Step[Any], **kwargs: Step[Any]) -> Step[R]: ...
-    def add(self, task: Task[..., R], /, *args: Any, **kwargs: Any) -> Step[R]:
+    def add[R](self, task: Task[..., R], /, *args: Step[Any], **kwargs: Step[Any]) -> Step[R]: ...
+    def add[R](self, task: Task[..., R], /, *args: Any, **kwargs: Any) -> Step[R]:
         """Adds a call of a task function. Set `step_name` and `StepOptions` with `task.options(...)`."""
         return self._add_function(task, args, kwargs, None)
 
-    def map(self, task: Task[Concatenate[T, ...], R], items: Step[Iterable[T]], /, **kwargs: Any) -> Step[list[R]]:
+    def map[T, R](
+        self, task: Task[Concatenate[T, ...], R], items: Step[Iterable[T]], /, **kwargs: Any
+    ) -> Step[list[R]]:
         """Adds a fan-out: one task per element of `items`, which it receives as its first argument."""
         return self._add_function(task, (self.item,), kwargs, items)
 
     @overload
-    def call(self, name: str, task: NewTask[R], **options: Unpack[StepOptions]) -> Step[R]: ...
+    def call[R](self, name: str, task: NewTask[R], **options: Unpack[StepOptions]) -> Step[R]: ...
     @overload
-    def call(
+    def call[R](
         self, name: str, task: NewTask[R], *, for_each: Step[Any], **options: Unpack[StepOptions]
     ) -> Step[list[R]]: ...
     def call(
@@ -195,7 +193,7 @@ class Workflow:
     # Starting it.
 
     @overload
-    def build(self, input: Any = ..., *, output: Step[R], **options: Unpack[EnqueueOptions]) -> NewTask[R]: ...
+    def build[R](self, input: Any = ..., *, output: Step[R], **options: Unpack[EnqueueOptions]) -> NewTask[R]: ...
     @overload
     def build(self, input: Any = ..., *, output: None = ..., **options: Unpack[EnqueueOptions]) -> NewTask[Any]: ...
     def build(
@@ -213,7 +211,7 @@ class Workflow:
         return task
 
     @overload
-    def enqueue(self, input: Any = ..., *, output: Step[R], **options: Unpack[CallOptions]) -> TaskId[R]: ...
+    def enqueue[R](self, input: Any = ..., *, output: Step[R], **options: Unpack[CallOptions]) -> TaskId[R]: ...
     @overload
     def enqueue(self, input: Any = ..., **options: Unpack[CallOptions]) -> TaskId[Any]: ...
     def enqueue(
@@ -224,7 +222,7 @@ class Workflow:
         return self._producer().enqueue(task, timeout=options.get("timeout"))
 
     @overload
-    async def aenqueue(
+    async def aenqueue[R](
         self, input: Any = ..., *, output: Step[R], **options: Unpack[CallOptions]
     ) -> AsyncTaskId[R]: ...
     @overload

@@ -154,7 +154,7 @@ def _assign(target: Any, fields: dict[str, Any]) -> dict[str, Any]:
                 member.__set__(target, value)
             else:
                 vars(target)[name] = value
-        except (AttributeError, TypeError):
+        except AttributeError, TypeError:
             refused[name] = value
     return refused
 

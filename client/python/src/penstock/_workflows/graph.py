@@ -5,17 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from typing import Any, Generic, TypedDict, TypeVar, cast
+from typing import Any, TypedDict, cast
 
 from penstock._new_task import NewTask
 from penstock._options import write_task
 from penstock._proto import task_pb2 as pb
 from penstock._workflows.models import When
 
-R = TypeVar("R", covariant=True)
 
-
-class Step(Generic[R]):
+class Step[R]:
     """A step of a `Workflow`. As an argument of another step, it stands for its result and adds a dependency."""
 
     def __init__(self, name: str) -> None:

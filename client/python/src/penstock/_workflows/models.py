@@ -4,19 +4,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any, Literal
 
 from penstock import _payload
 from penstock._models import TaskError, TaskState
 from penstock.errors import FailedPrecondition, PermissionDenied
 
-T = TypeVar("T", covariant=True)
-
 When = Literal["success", "failure", "always"]
 
 
 @dataclass(frozen=True)
-class Signal(Generic[T]):
+class Signal[T]:
     """A signal that a handler has received."""
 
     value: T

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from penstock._modes.mode import block_on
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.exceptions import ChildFailed
 from penstock._workflows.runtime import Runtime
 
-R = TypeVar("R", covariant=True)
 
-
-class _Results(Generic[R]):
+class _Results[R]:
     def __init__(self, runtime: Runtime, step: pb.Step, wanted: Any) -> None:
         self._runtime = runtime
         self._step = step
@@ -25,7 +23,7 @@ class _Results(Generic[R]):
         return self._step.children
 
 
-class MapResults(_Results[R]):
+class MapResults[R](_Results[R]):
     """Yields the results in input order, with None for each tolerated failure. Valid until the handler returns."""
 
     def __iter__(self) -> Iterator[R]:
@@ -39,7 +37,7 @@ class MapResults(_Results[R]):
             yield from values
 
 
-class AsyncMapResults(_Results[R]):
+class AsyncMapResults[R](_Results[R]):
     """`MapResults` for `async for`."""
 
     if not TYPE_CHECKING:

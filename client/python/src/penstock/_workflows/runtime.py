@@ -10,7 +10,7 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from concurrent.futures import Future
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from penstock import _django_connections, _payload
 from penstock._clock import monotonic
@@ -49,7 +49,6 @@ from penstock._workflows.scheduler import Scheduler
 from penstock._workflows.selection import Cases, OnSignal, Selected, describe_change, fill_select, value_type
 from penstock.errors import InvalidArgument, PayloadError
 
-T = TypeVar("T")
 _Compare = Callable[[pb.Step], str]
 """Returns how a call differs from its stored step, if it does."""
 
@@ -111,7 +110,7 @@ class Runtime(ABC):
     def _is_replayable(self, branch: Branch) -> bool: ...
 
     @abstractmethod
-    async def _wait(self, future: Future[T], grace: float = 0) -> T:
+    async def _wait[T](self, future: Future[T], grace: float = 0) -> T:
         """Returns the future's value, or raises `grace` seconds after the run is cancelled."""
 
     @abstractmethod
@@ -119,16 +118,16 @@ class Runtime(ABC):
         """Lets other branches run, as a request does in the first run."""
 
     @abstractmethod
-    async def _await(self, name: str, value: Awaitable[T]) -> T: ...
+    async def _await[T](self, name: str, value: Awaitable[T]) -> T: ...
 
     @abstractmethod
-    async def _within(self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T: ...
+    async def _within[T](self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T: ...
 
     @abstractmethod
     async def _feed(self, items: Any, add: Callable[[Any], Awaitable[bool]]) -> bool:
         """Passes the items to `add` until it returns False. Returns whether all were added."""
 
-    async def perform(self, step: Callable[..., Awaitable[T]], *args: Any) -> T:
+    async def perform[T](self, step: Callable[..., Awaitable[T]], *args: Any) -> T:
         """Calls one of the methods below."""
         return await step(*args)
 

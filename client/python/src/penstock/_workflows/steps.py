@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable
-from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
+from typing import Any, Concatenate, Unpack, overload
 
 from penstock._context import Context
 from penstock._current import running
@@ -22,11 +22,7 @@ from penstock._workflows.run_options import RunOptions
 from penstock._workflows.scheduler import Scheduler, scheduler_of
 from penstock._workflows.selection import Cases, Selected
 
-P = ParamSpec("P")
-R = TypeVar("R")
-T = TypeVar("T")
-
-_Items = Iterable[T] | AsyncIterable[T]
+type _Items[T] = Iterable[T] | AsyncIterable[T]
 
 
 def _open(context: Context) -> Scheduler:
@@ -46,7 +42,7 @@ class Runner:
         self._runtime = runtime
         self._options = options
 
-    def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def run[**P, R](self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         result: R = block_on(self._runtime.run(name, function, args, kwargs, self._options))
         return result
 
@@ -59,9 +55,11 @@ class AsyncRunner:
         self._options = options
 
     @overload
-    async def run(self, name: str, function: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def run[**P, R](
+        self, name: str, function: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> R: ...
     @overload
-    async def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def run[**P, R](self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     async def run(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         return await self._runtime.perform(self._runtime.run, name, function, args, kwargs, self._options)
 
@@ -74,7 +72,7 @@ class Steps:
         self._queue = context.queue
         self._runtime = Blocking(_open(context))
 
-    def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def run[**P, R](self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Calls the function unless its result is stored. Returns the stored value, decoded by the return annotation."""
         result: R = block_on(self._runtime.run(name, function, args, kwargs))
         return result
@@ -96,7 +94,7 @@ class Steps:
         return block_on(self._runtime.select(name, cases))
 
     @overload
-    def defer(self, name: str, task: Task[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
+    def defer[**P](self, name: str, task: Task[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
     @overload
     def defer(self, name: str, task: NewTask[Any], /) -> None: ...
     def defer(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> None:
@@ -108,11 +106,11 @@ class Steps:
         block_on(self._runtime.sleep(name, duration))
 
     @overload
-    def wait_for_signal(self, name: str, *, signal: str | None = ..., type: type[T]) -> Signal[T]: ...
+    def wait_for_signal[T](self, name: str, *, signal: str | None = ..., type: type[T]) -> Signal[T]: ...
     @overload
     def wait_for_signal(self, name: str, *, signal: str | None = ..., type: Any = ...) -> Signal[Any]: ...
     @overload
-    def wait_for_signal(
+    def wait_for_signal[T](
         self, name: str, *, signal: str | None = ..., timeout: Seconds | None, type: type[T]
     ) -> Signal[T] | None: ...
     @overload
@@ -129,21 +127,21 @@ class Steps:
         return block_on(self._runtime.wait_for_signal(name, signal, timeout, type))
 
     @overload
-    def call(self, name: str, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    def call[**P, R](self, name: str, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     @overload
-    def call(self, name: str, task: NewTask[R], /) -> R: ...
+    def call[R](self, name: str, task: NewTask[R], /) -> R: ...
     def call(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> Any:
         """Enqueues a child task and returns its result, or raises `ChildFailed`."""
         return block_on(self._runtime.call(name, task, args, kwargs))
 
     @overload
-    def map(self, name: str, task: Task[Concatenate[T, ...], R], items: Iterable[T]) -> MapResults[R]: ...
+    def map[T, R](self, name: str, task: Task[Concatenate[T, ...], R], items: Iterable[T]) -> MapResults[R]: ...
     @overload
-    def map(
+    def map[T, R](
         self, name: str, task: Task[Concatenate[T, ...], R], items: Iterable[T], *, max_failures: int
     ) -> MapResults[R | None]: ...
     @overload
-    def map(
+    def map[T](
         self,
         name: str,
         task: Callable[[T], NewTask[Any]],
@@ -173,9 +171,11 @@ class AsyncSteps:
         self._runtime = Awaiting(_open(context))
 
     @overload
-    async def run(self, name: str, function: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def run[**P, R](
+        self, name: str, function: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> R: ...
     @overload
-    async def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def run[**P, R](self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     async def run(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Calls the function on the event loop, and awaits its result if that is awaitable."""
         return await self._runtime.perform(self._runtime.run, name, function, args, kwargs)
@@ -191,7 +191,7 @@ class AsyncSteps:
         return await self._runtime.perform(self._runtime.select, name, cases)
 
     @overload
-    async def defer(self, name: str, task: Task[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
+    async def defer[**P](self, name: str, task: Task[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
     @overload
     async def defer(self, name: str, task: NewTask[Any], /) -> None: ...
     async def defer(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> None:
@@ -201,11 +201,11 @@ class AsyncSteps:
         await self._runtime.perform(self._runtime.sleep, name, duration)
 
     @overload
-    async def wait_for_signal(self, name: str, *, signal: str | None = ..., type: type[T]) -> Signal[T]: ...
+    async def wait_for_signal[T](self, name: str, *, signal: str | None = ..., type: type[T]) -> Signal[T]: ...
     @overload
     async def wait_for_signal(self, name: str, *, signal: str | None = ..., type: Any = ...) -> Signal[Any]: ...
     @overload
-    async def wait_for_signal(
+    async def wait_for_signal[T](
         self, name: str, *, signal: str | None = ..., timeout: Seconds | None, type: type[T]
     ) -> Signal[T] | None: ...
     @overload
@@ -218,20 +218,22 @@ class AsyncSteps:
         return await self._runtime.perform(self._runtime.wait_for_signal, name, signal, timeout, type)
 
     @overload
-    async def call(self, name: str, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def call[**P, R](self, name: str, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     @overload
-    async def call(self, name: str, task: NewTask[R], /) -> R: ...
+    async def call[R](self, name: str, task: NewTask[R], /) -> R: ...
     def call(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> Any:
         return self._runtime.expect_await(name, lambda: self._runtime.call(name, task, args, kwargs))
 
     @overload
-    async def map(self, name: str, task: Task[Concatenate[T, ...], R], items: _Items[T]) -> AsyncMapResults[R]: ...
+    async def map[T, R](
+        self, name: str, task: Task[Concatenate[T, ...], R], items: _Items[T]
+    ) -> AsyncMapResults[R]: ...
     @overload
-    async def map(
+    async def map[T, R](
         self, name: str, task: Task[Concatenate[T, ...], R], items: _Items[T], *, max_failures: int
     ) -> AsyncMapResults[R | None]: ...
     @overload
-    async def map(
+    async def map[T](
         self,
         name: str,
         task: Callable[[T], NewTask[Any]],

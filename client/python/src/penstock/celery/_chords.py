@@ -1,7 +1,7 @@
-"""Keeps the header's error when a chord whose body is a group fails.
+"""Avoids a false warning when a chord whose body is a group fails.
 
-Celery revokes the body and fails it with the header's error. Workers of Celery 5.6 would record the revocation instead
-of that error, so a body that was not sent is not revoked.
+Celery fails the body with the header's error and revokes it. Revoking an unknown task logs that the revocation is not
+stored, so a body that was not sent is not revoked.
 """
 
 from __future__ import annotations

@@ -193,7 +193,7 @@ class Http:
         try:
             fields = json.loads(response.body)
             code, message = fields["code"], f"{self._authority()}: {fields['message']}"
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             message = f"{self._authority()}: HTTP {response.status}: {response.body[:200]!r}"
             if response.status >= 500 or response.status in (408, 429):
                 return BrokerUnavailable(message)

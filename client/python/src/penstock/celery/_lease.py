@@ -113,7 +113,7 @@ def _lost_runs(delivery: pb.Delivery) -> tuple[int, str]:
         marker = json.loads(delivery.checkpoint)
         if marker["series"] == series_of(delivery) and marker["attempt"] < delivery.attempt:
             return int(marker["runs"]), str(marker["worker"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         pass  # not a start marker
     return 0, ""
 

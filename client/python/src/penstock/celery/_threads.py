@@ -13,13 +13,12 @@ import socket
 import sys
 import time
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from penstock._backoff import pause
 from penstock._clock import monotonic
 from penstock.celery._settings import Settings
 
-T = TypeVar("T")
 log = logging.getLogger("penstock.celery")
 
 # gevent does not patch this lock, so never hold it across I/O. It is reentrant for Celery's signal handlers.
@@ -138,7 +137,7 @@ class Retries:
         self._failures = 0
 
 
-class PerProcess(Generic[T]):
+class PerProcess[T]:
     """One object per process and settings. A forked child never uses or finalizes those of its parent."""
 
     def __init__(self, create: Callable[[Settings], T]) -> None:

@@ -8,13 +8,15 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
+from django.tasks import Task, TaskContext, TaskResultStatus, signals
+from django.tasks.base import TaskError
 from django.utils import timezone
+from django.utils.json import normalize_json
 
 from penstock._codecs.untyped import to_plain
 from penstock._context import Context
 from penstock._outcome import Cancelled, Reject, Release, Snooze
 from penstock.django._task_results import ID_HEADER, Call, update
-from penstock.django._tasks_api import Task, TaskContext, TaskError, TaskResultStatus, normalize_json, signals
 
 
 def handler_for(task: Task[..., Any]) -> Callable[..., Any]:
@@ -58,7 +60,7 @@ class _Attempt:
 
     def call(self) -> Any:
         result = self.result
-        context = [TaskContext(task_result=result)] if result.task.takes_context else []
+        context: list[Any] = [TaskContext(task_result=result)] if result.task.takes_context else []
         return result.task.func(*context, *result.args, **result.kwargs)
 
     def succeed(self, value: Any) -> Any:

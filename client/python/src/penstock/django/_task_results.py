@@ -9,10 +9,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from django.conf import settings
+from django.tasks import Task, TaskResult, TaskResultStatus
+from django.tasks.base import TaskError
 from django.utils import timezone
 
 from penstock import _models as models
-from penstock.django._tasks_api import Task, TaskError, TaskResult, TaskResultStatus
 
 ID_HEADER = "django-result-id"
 """The ID of a result that was returned before its task was enqueued."""
@@ -35,9 +36,9 @@ class Call:
     priority: int | None = None
     run_after: datetime.datetime | None = None
 
-    def result(
-        self, task: Task[..., Any], task_id: str, queue: str, enqueued_at: datetime.datetime | None
-    ) -> TaskResult[Any]:
+    def result[**P, R](
+        self, task: Task[P, R], task_id: str, queue: str, enqueued_at: datetime.datetime | None
+    ) -> TaskResult[P, R]:
         """The result before the first attempt."""
         task = task.using(
             backend=self.backend, queue_name=queue, priority=self.priority, run_after=_local(self.run_after)
@@ -58,13 +59,13 @@ class Call:
         )
 
 
-def update(result: TaskResult[Any], **fields: Any) -> None:
+def update(result: TaskResult[..., Any], **fields: Any) -> None:
     """`TaskResult` is frozen for applications; Django's own backends update it this way too."""
     for name, value in fields.items():
         object.__setattr__(result, name, value)
 
 
-def update_from_broker(result: TaskResult[Any], info: models.TaskInfo) -> None:
+def update_from_broker(result: TaskResult[..., Any], info: models.TaskInfo) -> None:
     attempts = [attempt for attempt in info.attempts if attempt.outcome not in ("snoozed", "released", "stopped")]
     status = _STATUSES.get(info.state, TaskResultStatus.READY)
     errors = [_error(attempt.error) for attempt in attempts if attempt.error is not None]

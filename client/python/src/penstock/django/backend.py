@@ -9,7 +9,11 @@ from typing import Any
 from django.apps import apps
 from django.core import checks
 from django.db import connections
+from django.tasks import Task, TaskResult, signals
+from django.tasks.backends.base import BaseTaskBackend
+from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
+from django.utils.json import normalize_json
 
 from penstock import _payload
 from penstock._defaults import default_client
@@ -28,14 +32,6 @@ from penstock.django._on_commit import (
 from penstock.django._settings import checked
 from penstock.django._task_handler import handler_for
 from penstock.django._task_results import ID_HEADER, Call, update, update_from_broker
-from penstock.django._tasks_api import (
-    BaseTaskBackend,
-    Task,
-    TaskResult,
-    TaskResultDoesNotExist,
-    normalize_json,
-    signals,
-)
 from penstock.errors import FailedPrecondition, InvalidArgument, NotFound, PermissionDenied
 
 __all__ = ["PenstockBackend"]
@@ -79,12 +75,13 @@ class PenstockBackend(BaseTaskBackend):
             project.handler(task.module_path)(handler_for(task))
             _tasks[task.module_path] = task
 
-    def enqueue(self, task: Task[..., Any], args: Any, kwargs: Any) -> TaskResult[Any]:
+    def enqueue[**P, R](self, task: Task[P, R], args: Any, kwargs: Any) -> TaskResult[P, R]:
         self.validate_task(task)
         run_after = task.run_after
         if run_after is not None and timezone.is_naive(run_after):
             run_after = timezone.make_aware(run_after, timezone.get_default_timezone())
-        call = Call(normalize_json(args), normalize_json(kwargs), self.alias, task.priority, run_after)
+        plain: Any = normalize_json([args, kwargs])
+        call = Call(plain[0], plain[1], self.alias, task.priority, run_after)
         options: dict[str, Any] = self._options | {"priority": _priority(task.priority), "run_time": run_after}
         databases = [each for each in connections.all(initialized_only=True) if awaits_commit(each)]
         if not databases or enqueues_immediately.get():
@@ -103,7 +100,7 @@ class PenstockBackend(BaseTaskBackend):
         after_commit(databases, enqueue, in_tests=True, note=(result.id, task, call))
         return result
 
-    def _with_own_id(self, result: TaskResult[Any], call: Call, options: dict[str, Any]) -> NewTask:
+    def _with_own_id(self, result: TaskResult[..., Any], call: Call, options: dict[str, Any]) -> NewTask:
         if options.get("unique_key") or options.get("cache"):
             raise FailedPrecondition(
                 f"TASKS[{self.alias!r}] has the option unique_key or cache, so only the broker can choose a task's ID; "
@@ -118,14 +115,14 @@ class PenstockBackend(BaseTaskBackend):
         new.write()  # an invalid task fails while the transaction can still roll back
         return new
 
-    def _announce(self, result: TaskResult[Any]) -> None:
+    def _announce(self, result: TaskResult[..., Any]) -> None:
         update(result, enqueued_at=timezone.now())
         signals.task_enqueued.send(type(self), task_result=result)
 
-    def get_result(self, result_id: str) -> TaskResult[Any]:
+    def get_result(self, result_id: str) -> TaskResult[..., Any]:
         for pending_id, task, call in pending_notes():
             if pending_id == result_id:
-                pending: TaskResult[Any] = call.result(task, result_id, task.queue_name, None)
+                pending: TaskResult[..., Any] = call.result(task, result_id, task.queue_name, None)
                 return pending
         try:
             info = _find(str(result_id))

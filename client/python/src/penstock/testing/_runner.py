@@ -50,7 +50,7 @@ class Attempt:
 
 
 # A step is an attempt to run, or the end of another caller's attempt to wait for.
-Steps = Generator[Attempt | Future[None], None, None]
+Steps = Generator[Attempt | Future[None]]
 
 
 class Runner:

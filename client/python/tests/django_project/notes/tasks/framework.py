@@ -2,12 +2,7 @@ import json
 import os
 from typing import Any
 
-import django
-
-if django.VERSION >= (6,):
-    from django.tasks import task
-else:
-    from django_tasks import task
+from django.tasks import task
 
 
 @task
