@@ -185,7 +185,6 @@ class Control(CeleryCase):
     @slow
     def test_celery_learns_of_each_cancellation_once(self):
         self.serve(result_backend=self.start_redis(), **SHORT_LEASE)
-        self.addCleanup(gc.collect)  # In Celery 5.6, each result that outlives Redis tries to reconnect for 20 s.
         total = chord([shop.add.s(1, 1), shop.add.s(2, 2).set(countdown=86_400)])(shop.total.s())
         waiting = [shop.record.apply_async(["x"], countdown=86_400) for _ in range(25)]
         for result in waiting:
