@@ -21,6 +21,6 @@ penstock_check(go_lint COMMAND ${PROJECT_SOURCE_DIR}/client/go/check lint REQUIR
 penstock_check(dashboard_lint COMMAND ${PROJECT_SOURCE_DIR}/broker/dashboard/check lint REQUIRES node>=26 npm ${options})
 
 penstock_check(clang_tidy COMMAND Python3::Interpreter ${here}/tidy.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}
-  AREA tidy BUILDS generated_sources REQUIRES checkout clang-tidy TIMEOUT 3600)
+  AREA tidy BUILDS generated_sources REQUIRES checkout clang-tidy-22 TIMEOUT 3600)
 
-penstock_check(lint_test COMMAND Python3::Interpreter ${here}/lint_test.py AREA runner FILTER unittest REQUIRES git clang-format clang-tidy)
+penstock_check(lint_test COMMAND Python3::Interpreter ${here}/lint_test.py AREA runner FILTER unittest REQUIRES git clang-format clang-tidy-22)

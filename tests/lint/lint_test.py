@@ -101,7 +101,7 @@ class TidyTest(Repository):
 
     def command(self):
         self.write("build/all.unity.cc", '#include "broker/old.cc"\n#include "tests/a_test.cc"\n')
-        entry = {"file": f"{self.root}/build/all.unity.cc", "command": f"c++ -I{self.root} -std=gnu++20"}
+        entry = {"file": f"{self.root}/build/all.unity.cc", "command": f"c++ -I{self.root} -std=gnu++23"}
         others = [entry | {"file": str(file)} for file in sorted(self.root.glob("client/*.cc"))]
         self.write("build/compile_commands.json", json.dumps([entry, *others]))
         return [sys.executable, HERE / "tidy.py", self.root, self.root / "build"]
@@ -143,7 +143,7 @@ class TidyTest(Repository):
 
     def test_a_crash_fails(self):
         self.write("tests/a_test.cc", "int Fine();\n")
-        self.make_crash("clang-tidy")
+        self.make_crash("clang-tidy-22")
         self.expect(1, "exited with -9")
 
     def test_a_source_is_not_judged_as_a_header(self):

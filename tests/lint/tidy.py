@@ -22,6 +22,7 @@ from callers import find_callers
 from checkout import changed_cpp_files, has_commit
 from translation_units import Unit, read_units, with_includes
 
+CLANG_TIDY = "clang-tidy-22"
 SKIP_EXIT_CODE = 77
 # Bounds the cost of a widely included header. Parsing a unit takes 5 to 10 s.
 CALLER_UNITS_MAX = 8
@@ -40,7 +41,10 @@ class Tidy:
         self.units = read_units(root, build)
         self.cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "penstock/clang-tidy"
         self.cache.mkdir(parents=True, exist_ok=True)
-        self.version = subprocess.check_output(["clang-tidy", "--version"], text=True)
+        self.version = subprocess.check_output([CLANG_TIDY, "--version"], text=True)
+        # By itself, clang finds only Debian's libstdc++.
+        libgcc = subprocess.check_output(["g++", "-print-libgcc-file-name"], text=True).strip()
+        self.gcc = f"--gcc-install-dir={Path(libgcc).resolve().parent}"
 
     def inputs(self, file: str) -> set[Path]:
         return with_includes(self.root / file, self.directories)
@@ -55,11 +59,11 @@ class Tidy:
                 return unit
         # Not in this build: an example project that uses the installed headers, for instance.
         paths = [f"-I{(self.root / file).parent}", *(f"-isystem{directory}" for directory in self.directories[1:])]
-        return Unit(("-std=gnu++20", *paths), f'#include "{file}"\n')
+        return Unit(("-std=gnu++23", *paths), f'#include "{file}"\n')
 
     def cache_entry(self, file: str, unit: Unit, lint: bool) -> Path:
         paths = sorted(self.inputs(file) | {self.root / ".clang-tidy"})
-        parts = [self.version, file, str(lint), *_WARNINGS, *unit.flags, *map(_digest, paths)]
+        parts = [self.version, self.gcc, file, str(lint), *_WARNINGS, *unit.flags, *map(_digest, paths)]
         key = "\n".join(parts).replace(str(self.root), "")
         return self.cache / hashlib.sha256(key.encode()).hexdigest()
 
@@ -68,9 +72,9 @@ class Tidy:
             source.write(unit.reduced_to(files).replace("\n", "  // NOLINT\n"))
             source.flush()
             command = [
-                *("clang-tidy", "--quiet", f"--config-file={self.root}/.clang-tidy", "--warnings-as-errors=*"),
+                *(CLANG_TIDY, "--quiet", f"--config-file={self.root}/.clang-tidy", "--warnings-as-errors=*"),
                 *([f"--header-filter=/({'|'.join(map(re.escape, files))})$"] if lint else _ERRORS_ONLY),
-                *(source.name, "--", *unit.flags, f"-I{self.root}", *_WARNINGS),
+                *(source.name, "--", self.gcc, *unit.flags, f"-I{self.root}", *_WARNINGS),
             ]
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
         errors = re.findall(r"^.*error: .*", done.stdout, re.M)
