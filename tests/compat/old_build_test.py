@@ -13,7 +13,7 @@ from harness.tiers import main
 from harness.waiting import LIMIT, until
 
 PROJECT = """
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(Toy NONE)
 add_custom_target(penstock-broker COMMAND sh ${PROJECT_SOURCE_DIR}/compile)
 add_custom_target(penstock)

@@ -140,7 +140,7 @@ class OverlapTest(ToyProject):
             add_custom_target(cases)
             penstock_check(slow COMMAND cat ../tsan/ran ../asan/ran FULL_ONLY COST 900 PROCESSORS 2)
             penstock_check(unit COMMAND touch ran BUILDS cases LABELS quick tsan)""")
-        self.expect("--full", 0, "5 passed, 0 failed", PATH=self.fake_programs({"clang++": ""}))
+        self.expect("--full", 0, "5 passed, 0 failed", PATH=self.fake_programs({"clang++-22": ""}))
 
     def test_small_jobs_do_not_starve_a_large_one(self):
         running, large, small, build = (Job("", bool, slots=slots) for slots in (1, 2, 1, 0))

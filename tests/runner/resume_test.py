@@ -47,7 +47,7 @@ class ResumeTest(ToyProject):
 
     def test_a_shallower_run_is_no_pass_of_a_deeper_one(self):
         self.project(check("one", options="FILTER argument LABELS quick"))
-        path = self.fake_programs({"clang++": ""})
+        path = self.fake_programs({"clang++-22": ""})
         self.expect("one case", 0, "1 passed")
         self.expect("--resume one case", 64, "cannot be combined")
         for options in ("", "--full", "--only asan"):

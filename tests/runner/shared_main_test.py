@@ -27,7 +27,7 @@ class SharedMainTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.directory = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        command = ["c++", "-std=c++20", f"-I{Path(__file__).parents[1]}", "-xc++", "-", "-lgtest", "-oprogram"]
+        command = ["c++", "-std=c++23", f"-I{Path(__file__).parents[1]}", "-xc++", "-", "-lgtest", "-oprogram"]
         subprocess.run(command, input=CASES, text=True, cwd=cls.directory, check=True)
         for name in ("one", "two"):
             (cls.directory / name).symlink_to("program")

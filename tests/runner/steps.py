@@ -9,7 +9,7 @@ STATIC = ("lint", "tidy")
 SANITIZERS = ("races", "tsan", "asan")
 # Each of these steps has a configure preset and a test preset of the same name.
 INSTRUMENTED = (*SANITIZERS, "coverage")
-STEP_REQUIRES = {"races": "gcc-tsan", "tsan": "clang++", "asan": "clang++", "coverage": "gcov"}
+STEP_REQUIRES = {"races": "gcc-tsan", "tsan": "clang++-22", "asan": "clang++-22", "coverage": "gcov"}
 STEPS = (*STATIC, "tests", *INSTRUMENTED)
 
 

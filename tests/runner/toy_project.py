@@ -26,7 +26,7 @@ class ToyProject(unittest.TestCase):
         self.write("tests/allowed_skips.txt", "")
         self.write(
             "CMakeLists.txt",
-            f"""cmake_minimum_required(VERSION 3.25)
+            f"""cmake_minimum_required(VERSION 4.4)
             project(Small NONE)
             enable_testing()
             include(cmake/PenstockTests.cmake)

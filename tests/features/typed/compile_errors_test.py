@@ -12,7 +12,8 @@ LINES_PER_ERROR = 15
 
 def main() -> None:
     source = Path(__file__).resolve().with_name("wrong_types.cc.in")
-    command = [sys.argv[1], "-std=c++20", "-fsyntax-only", f"-I{source.parents[3]}", "-xc++", str(source)]
+    options = ["-std=c++23", "-Wno-cpp", "-fsyntax-only", f"-I{source.parents[3]}"]
+    command = [sys.argv[1], *options, "-xc++", str(source)]
     environment = {**os.environ, "LC_ALL": "C"}
     output = subprocess.run(command, capture_output=True, text=True, check=False, env=environment).stderr
     print(output)
