@@ -7,6 +7,13 @@ ARG ROOTFS
 FROM docker.io/library/debian:12 AS build
 # More options for deploy/package, such as "--jobs 2".
 ARG PACKAGE_OPTIONS=""
+# GCC 16, CMake 4.4, Node.js 26 and Python 3.15, in a layer that survives changes of the sources.
+RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates
+COPY --from=docker.io/mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+COPY deploy/install-toolchain /src/deploy/
+COPY deploy/lib/machine.sh deploy/lib/say.sh deploy/lib/toolchain.sh /src/deploy/lib/
+RUN /src/deploy/install-toolchain /toolchain
+ENV PATH=/toolchain/bin:$PATH
 COPY . /src
 # The base image's libraries are bundled, so they need their security updates.
 RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get upgrade --yes

@@ -2,7 +2,7 @@
 # The preset defines NDEBUG, because code without it does not link with conda-forge's Abseil.
 channels: [conda-forge, nodefaults]
 dependencies:
-  - gxx_linux-64=14
+  - gxx_linux-64=16
   - sysroot_linux-64=2.28
   - pkg-config
   - libgrpc

@@ -26,7 +26,7 @@ jobs:
         run: |
           apt-get update
           apt-get upgrade --yes
-          apt-get install --yes --no-install-recommends ca-certificates curl git mmdebstrap python3-venv runc umoci
+          apt-get install --yes --no-install-recommends ca-certificates curl git mmdebstrap runc umoci
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
@@ -38,9 +38,14 @@ jobs:
             echo "::error::Tag $GITHUB_REF_NAME does not match the version in CMakeLists.txt."
             exit 1
           fi
-      - uses: actions/setup-node@v5
+      - uses: mamba-org/setup-micromamba@v2
         with:
-          node-version: 20
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - name: Install the toolchain
+        run: |
+          deploy/install-toolchain /toolchain
+          echo /toolchain/bin >>"$GITHUB_PATH"
       - uses: actions/setup-go@v6
         with:
           go-version-file: client/go/go.mod

@@ -1,9 +1,10 @@
 # shellcheck shell=bash
-# The Debian 12 packages that Penstock is built with, and how they get here.
+# The Debian 12 packages that Penstock is built with, and how they get here. toolchain.sh lists the tools that are not Debian's.
 
 # To configure and build everything, tests included, and to run the demo. Each is named by what asks for it.
+# shellcheck disable=SC2034  # The scripts that source this file use it.
 build_packages=(
-  build-essential cmake ninja-build ccache pkg-config lld         # tools
+  build-essential ninja-build ccache pkg-config lld               # tools
   libgrpc++-dev protobuf-compiler-grpc                            # gRPC
   protobuf-compiler libprotobuf-dev                               # Protobuf
   librocksdb-dev libxxhash-dev                                    # storage
@@ -20,8 +21,6 @@ build_packages=(
   tzdata                                                          # time zones of schedules, when it runs
   libgtest-dev libgmock-dev python3 valgrind                      # tests
 )
-# The dashboard. Any Node.js from 18 on builds it, so one that did not come from Debian will do.
-command -v npm >/dev/null || build_packages+=(nodejs npm)
 
 # To build penstock-relay.
 # shellcheck disable=SC2034  # deploy/demo does not need them.
@@ -45,7 +44,7 @@ test_packages=(
   python3-redis                                                   # the Redis source
   fish zsh                                                        # shell completion
   systemd procps                                                  # systemd-analyze checks the units; pgrep
-  clang-format clang-tidy shellcheck                              # linters
+  clang-format clang-tidy-22 shellcheck                           # linters
 )
 
 # Caches, load balancers and databases; install them with ensure_proxies.
@@ -66,8 +65,7 @@ command -v mvn >/dev/null || sqs_client_packages+=(maven)
 # For deploy/package.
 # shellcheck disable=SC2034
 {
-  packaging_packages=(dpkg-dev file patchelf python3 ca-certificates tzdata)
-  wheel_packages=(python3-pip python3-wheel)
+  packaging_packages=(dpkg-dev file patchelf ca-certificates tzdata)
   image_packages=(buildah)
 }
 
@@ -81,7 +79,7 @@ clean_debian_packages=(mmdebstrap systemd-container lintian)
 
 # For the sanitizers; llvm symbolizes their reports.
 # shellcheck disable=SC2034
-sanitizer_packages=(clang llvm libclang-rt-dev)
+sanitizer_packages=(clang-22 llvm-22 libclang-rt-22-dev)
 
 # missing_packages NAME...: those that are not installed, one a line.
 missing_packages() {

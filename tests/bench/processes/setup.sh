@@ -7,6 +7,8 @@ source "$root/deploy/lib/say.sh"
 source "$root/deploy/lib/machine.sh"
 # shellcheck source=../../../deploy/lib/packages.sh
 source "$root/deploy/lib/packages.sh"
+# shellcheck source=../../../deploy/lib/toolchain.sh
+source "$root/deploy/lib/toolchain.sh"
 # shellcheck source=../../../deploy/lib/build.sh
 source "$root/deploy/lib/build.sh"
 
@@ -17,7 +19,8 @@ export PYTHONPATH=$root/tests/bench/processes:$root/tests/support:$root/deploy/l
 build_programs() {
   local preset=$1
   shift
-  ensure_packages "$root/build/logs/apt.log" "${build_packages[@]}" "${relay_packages[@]}" python3-venv
+  require_tools gcc cmake node python
+  ensure_packages "$root/build/logs/apt.log" "${build_packages[@]}" "${relay_packages[@]}"
   proxy_packages=(redis-server rabbitmq-server "$@")
   ensure_proxies "$root/build/logs/apt.log"
   jobs=$(default_jobs)

@@ -20,6 +20,7 @@ ENTER = """
 mount --rbind /dev "$1/dev"
 mount -t proc proc "$1/proc"
 mount --bind --mkdir "$2" "$1/root/.cache/ccache"
+chroot "$1" /source/deploy/install-toolchain /toolchain
 exec chroot "$1" /source/deploy/demo --port 17430 --out /reports
 """
 
@@ -33,11 +34,14 @@ class Debian13(unittest.TestCase):
             (root / "source" / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(SOURCE / name, root / "source" / name, follow_symlinks=False)
 
-        # apt and npm use this machine's network, so they need its resolver and certificate authorities.
+        shutil.copy(run("sh", "-c", "command -v micromamba").strip(), root / "usr/bin")
+
+        # apt, micromamba and npm use this machine's network, so they need its resolver and certificate authorities.
         shutil.copy("/etc/resolv.conf", root / "etc/resolv.conf")
         shutil.copy(CERTIFICATES, root / "host.crt")
         (root / "etc/apt/apt.conf.d/host").write_text('Acquire::https::CaInfo "/host.crt";\n')
-        environment = {"PATH": "/usr/sbin:/usr/bin", "HOME": "/root", "NODE_EXTRA_CA_CERTS": "/host.crt"}
+        environment = {"PATH": "/toolchain/bin:/usr/sbin:/usr/bin", "HOME": "/root"}
+        environment |= dict.fromkeys(("MAMBA_SSL_VERIFY", "NODE_EXTRA_CA_CERTS"), "/host.crt")
 
         COMPILER_CACHE.mkdir(parents=True, exist_ok=True)
         command = ["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", ENTER, "sh"]

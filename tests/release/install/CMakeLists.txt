@@ -32,6 +32,7 @@ penstock_check(units_test
 penstock_check(build_folder_test COMMAND ${here}/build_folder_test.sh ${PROJECT_SOURCE_DIR})
 penstock_check(disk_check_test COMMAND ${here}/disk_check_test.sh ${PROJECT_SOURCE_DIR})
 penstock_check(other_systems_test COMMAND ${here}/other_systems_test.sh ${PROJECT_SOURCE_DIR})
+penstock_check(toolchain_test COMMAND ${here}/toolchain_test.sh ${PROJECT_SOURCE_DIR})
 penstock_check(man_page_test COMMAND ${here}/man_page_test.sh ${PROJECT_SOURCE_DIR})
 
 # These scripts run ninja in build/dev.
