@@ -17,6 +17,8 @@ function(penstock_public name)
   cmake_parse_arguments(ARG "" "" "HEADERS" ${ARGN})
   add_library(penstock::${name} ALIAS penstock_${name})
   target_compile_features(penstock_${name} INTERFACE cxx_std_23)
+  # Without it, the #warning that Debian 12's Abseil provokes would fail a project that compiles with -Werror.
+  target_compile_options(penstock_${name} INTERFACE $<$<COMPILE_LANGUAGE:CXX>:-Wno-cpp>)
   target_include_directories(penstock_${name} SYSTEM INTERFACE
     $<BUILD_INTERFACE:$<$<NOT:${PENSTOCK_INSIDE}>:${PROJECT_BINARY_DIR}/include>>)
   get_property(done GLOBAL PROPERTY PENSTOCK_PUBLIC_HEADERS)

@@ -50,7 +50,7 @@ target_link_libraries(outbox PRIVATE penstock::client penstock::test_broker)
 """
 own = Project(folder / "own", compiler)
 own.folder.mkdir()
-(own.folder / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 3.25)
+(own.folder / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 4.4)
 project(Own LANGUAGES CXX)
 foreach(library grpc++ grpc++_reflection)
   add_library(own_${{library}} INTERFACE)
@@ -68,7 +68,7 @@ says(run("ninja", "-C", own.folder / "build", "-n", "outbox"), "own_plugin")
 # The other installs a library that is linked to Penstock, and wants the programs, too.
 whole = Project(folder / "whole", compiler)
 whole.folder.mkdir()
-(whole.folder / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 3.25)
+(whole.folder / "CMakeLists.txt").write_text(f"""cmake_minimum_required(VERSION 4.4)
 project(Whole LANGUAGES CXX)
 add_subdirectory({SOURCE} penstock)
 {OUTBOX}

@@ -39,13 +39,14 @@ IN_VAIN = {
     "unknown": ("find_package(Penstock COMPONENTS brokr)", "There is no component brokr, only client, worker, health_server and test_broker."),
     "no_microhttpd": (NO_MICROHTTPD + "find_package(Penstock COMPONENTS health_server)",
                       "On Debian: apt install libmicrohttpd-dev"),
+    "old_compiler": ("set(CMAKE_CXX_COMPILER_VERSION 12.2.0)\nfind_package(Penstock)", "Penstock needs GCC 16 or Clang 22"),
     "newer": ("find_package(Penstock 0.3)", "version: 0.2"),
     "no_spdlog": ("set(CMAKE_DISABLE_FIND_PACKAGE_spdlog ON)\nfind_package(Penstock)", "On Debian: apt install libspdlog-dev"),
     "no_rocksdb": ("set(CMAKE_DISABLE_FIND_PACKAGE_RocksDB ON)\nset(CMAKE_DISABLE_FIND_PACKAGE_yaml-cpp ON)\n"
                    "find_package(Penstock COMPONENTS test_broker)", "On Debian: apt install librocksdb-dev libyaml-cpp-dev"),
 }
 parts = Project(folder / "parts", compiler)
-lines = ["cmake_minimum_required(VERSION 3.16)", "project(Parts LANGUAGES CXX)"]
+lines = ["cmake_minimum_required(VERSION 4.4)", "project(Parts LANGUAGES CXX)"]
 for name, (text, target) in CASES.items():
     (parts.folder / name).mkdir(parents=True)
     (parts.folder / name / "CMakeLists.txt").write_text(

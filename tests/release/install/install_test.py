@@ -67,11 +67,14 @@ def listed_to(what):
     return set(re.search(rf"^\| {what}.*? \| (.*) \|", manual, re.M)[1].replace("`", " ").replace(",", " ").split())
 
 
+says(manual, "GCC 16's `libstdc++.so.6`")
 programs = {"penstock-broker": [], "penstock-worker": ["lib/penstock/plugins/penstock-report.so", "lib/penstock/report_demo"], "penstock": []}
 if (build / "bin/penstock-relay").exists():
     programs["penstock-relay"] = []
 for program, more in programs.items():
-    owners = {owner_of(library) for file in (f"bin/{program}", *more) for library in libraries_of(prefix / file)}
+    needed = {library for file in (f"bin/{program}", *more) for library in libraries_of(prefix / file)}
+    # The compiler's runtime is in no Debian package, so the manual names it separately.
+    owners = {owner_of(library) for library in needed if not library.name.startswith(("libstdc++.so", "libgcc_s.so"))}
     listed = listed_to(f"run `{program}`") - {"tzdata", "ca-certificates"}
     if listed - owners or owners - brought_by(listed):
         sys.exit(f"{program} needs {' '.join(sorted(owners))}, and deploy/README.md lists {' '.join(sorted(listed))}")

@@ -62,7 +62,7 @@ class InstalledDemo(unittest.TestCase):
         self.check_reports("bin")
 
     def test_layout_of_the_wheel(self):
-        package = self.work / "venv/lib/python3.11/site-packages/penstock_bin"
+        package = self.work / "venv/lib/python3.15/site-packages/penstock_bin"
         os.renames(self.prefix, package)
         for name in PROGRAMS:
             write_script(self.work / "venv/bin" / name, f'exec "{package}/bin/{name}" "$@"')

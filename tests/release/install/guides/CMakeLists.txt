@@ -1,6 +1,8 @@
 # guides_test.py generates the sources, and penstock.cmake, which finds or fetches Penstock.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(Guides LANGUAGES CXX)
+# ccache cannot cache a compilation that is prepared for modules.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 include(penstock.cmake)
 
 # Compilers hide the warnings of system headers.

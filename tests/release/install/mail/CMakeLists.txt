@@ -1,4 +1,4 @@
-# A project with habits that must not meet Penstock's: an older C++, warnings as errors, a client/ and a common/ of its own, and
+# A project with habits that must not meet Penstock's: an older C++ and CMake policies, warnings as errors, a client/ and a common/ of its own, and
 # google.rpc's messages, variables of any name. penstock.cmake is what client/docs/cpp.md says, written there by the test.
 cmake_minimum_required(VERSION 3.16)
 project(Mail LANGUAGES CXX)
