@@ -44,7 +44,7 @@ type BulkSpec struct {
 
 	// TargetQueue is the target of a move. Default: the queue from which each task was dead-lettered.
 	TargetQueue string
-	// TargetRelease is required with BulkSetRelease. Ptr("") lets any worker continue the workflows.
+	// TargetRelease is required with BulkSetRelease. new("") lets any worker continue the workflows.
 	TargetRelease *string
 }
 

@@ -70,7 +70,7 @@ func (c *taskContext) restart(timeout time.Duration) {
 	if c.real != nil && (c.timer == nil || !c.timer.Stop()) {
 		return
 	}
-	c.restarted.Store(Ptr(time.Now().Add(timeout)))
+	c.restarted.Store(new(time.Now().Add(timeout)))
 	if c.timer != nil {
 		c.timer.Reset(timeout)
 	}

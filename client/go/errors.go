@@ -145,8 +145,8 @@ func ofOneTask(err error) error { return trimField(err, "tasks[0].") }
 
 // trimField removes a prefix from the field that an error names.
 func trimField(err error, prefix string) error {
-	var e *Error
-	if !errors.As(err, &e) || !strings.HasPrefix(e.Field, prefix) {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || !strings.HasPrefix(e.Field, prefix) {
 		return err
 	}
 	renamed := *e

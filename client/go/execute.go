@@ -3,6 +3,7 @@ package penstock
 import (
 	"context"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"penstock.internal/penstock/internal/durable"
@@ -192,8 +193,8 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 	var result Payload
 	durable.AllowSteps()
 	err := protect(func() (err error) {
-		for i := len(w.middleware) - 1; i >= 0; i-- {
-			run = w.middleware[i](run)
+		for _, wrap := range slices.Backward(w.middleware) {
+			run = wrap(run)
 		}
 		result, err = run(ctx, task)
 		return err

@@ -13,8 +13,10 @@ import (
 	"penstock.internal/penstock/internal/shape"
 )
 
-// Ptr returns a pointer to a value, for the fields of settings and changes in which zero means something.
-func Ptr[T any](value T) *T { return &value }
+// Ptr returns a pointer to a value, like the built-in new.
+//
+//go:fix inline
+func Ptr[T any](value T) *T { return new(value) }
 
 // A Durability is when an enqueue is acknowledged.
 type Durability string

@@ -94,7 +94,7 @@ func TestOptionsArriveAsTheyWereGiven(t *testing.T) {
 	at := time.Date(2090, 1, 2, 3, 4, 5, 6000, time.UTC)
 	task := NewTask{"q", "t", map[string]int{"n": 1}, []TaskOption{
 		RunAt(at), ExpireAt(at), StartWithin(1), RunTimeout(2), LifeTimeout(3), MaxAttempts(4), Priority(0), Key("k"), Group("g"), Cost(5),
-		Retry(RetryPolicy{InitialBackoff: 6, Multiplier: 1.5, MaxBackoff: 7, Jitter: Ptr(0.0), Backoff: Linear}),
+		Retry(RetryPolicy{InitialBackoff: 6, Multiplier: 1.5, MaxBackoff: 7, Jitter: new(0.0), Backoff: Linear}),
 		UniqueAs(UniqueKey{"u", 8, WhileWaiting, Debounce}), Retention(0), KeepInput(false), Header("a", "b"), Tags("x", "y"),
 		WorkerLabels(map[string]string{"gpu": "yes"}), ContentType("c"),
 	}}
@@ -105,10 +105,10 @@ func TestOptionsArriveAsTheyWereGiven(t *testing.T) {
 	var got TaskSpec
 	shape.Read(spec, &got)
 	want := TaskSpec{
-		Queue: "q", Type: "t", Payload: []byte(`{"n":1}`), ContentType: "c", Headers: map[string]string{"a": "b"}, Priority: Ptr(0),
+		Queue: "q", Type: "t", Payload: []byte(`{"n":1}`), ContentType: "c", Headers: map[string]string{"a": "b"}, Priority: new(0),
 		RunTime: at, ExpireTime: at, StartWithin: 1, RunTimeout: 2, LifeTimeout: 3,
-		RetryPolicy: &RetryPolicy{4, 6, 1.5, 7, Ptr(0.0), Linear}, UniqueKey: &UniqueKey{"u", 8, WhileWaiting, Debounce},
-		ResultRetention: Ptr(time.Duration(0)), KeepInput: Ptr(false), Tags: []string{"x", "y"}, Key: "k", Group: "g", Cost: 5,
+		RetryPolicy: &RetryPolicy{4, 6, 1.5, 7, new(0.0), Linear}, UniqueKey: &UniqueKey{"u", 8, WhileWaiting, Debounce},
+		ResultRetention: Ptr(time.Duration(0)), KeepInput: new(false), Tags: []string{"x", "y"}, Key: "k", Group: "g", Cost: 5,
 		WorkerLabels: map[string]string{"gpu": "yes"},
 	}
 	if !reflect.DeepEqual(got, want) {

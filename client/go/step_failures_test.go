@@ -137,7 +137,7 @@ func TestALongStepBackoffSuspendsTheTask(t *testing.T) {
 	broker, worker, s := penstocktest.Start(t), newOrderWorker(), &script{}
 	client, ctx := broker.Client(), t.Context()
 	durableTask.Handle(worker, func(ctx context.Context, _ *penstock.Task, _ penstock.None) (any, error) {
-		policy := penstock.RetryPolicy{MaxAttempts: 2, InitialBackoff: time.Hour, Jitter: penstock.Ptr(0.0)}
+		policy := penstock.RetryPolicy{MaxAttempts: 2, InitialBackoff: time.Hour, Jitter: new(0.0)}
 		return nil, s.step(ctx, "a", errDeclined, penstock.RunOptions{Retry: policy})
 	})
 	broker.Work(worker)
@@ -152,7 +152,7 @@ func TestALongStepBackoffSuspendsTheTask(t *testing.T) {
 
 func TestAReplayDoesNotRetryAStepThatParallelHasAbandoned(t *testing.T) {
 	broker, s := penstocktest.Start(t), &script{}
-	policy := penstock.RetryPolicy{InitialBackoff: time.Hour, Jitter: penstock.Ptr(0.0)}
+	policy := penstock.RetryPolicy{InitialBackoff: time.Hour, Jitter: new(0.0)}
 	runDurable(t, broker, newOrderWorker(), `completed "ac"`, func(ctx context.Context) (any, error) {
 		s.run++
 		_ = penstock.Parallel(ctx, func(ctx context.Context) error {

@@ -3,6 +3,7 @@ package penstock
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -185,9 +186,9 @@ type WorkflowStop struct {
 
 // LastError is why the last attempt that failed did so; nil: none has.
 func (t *TaskInfo) LastError() *TaskFailure {
-	for i := len(t.Attempts) - 1; i >= 0; i-- {
-		if t.Attempts[i].Error != nil {
-			return t.Attempts[i].Error
+	for _, attempt := range slices.Backward(t.Attempts) {
+		if attempt.Error != nil {
+			return attempt.Error
 		}
 	}
 	return t.ListedError

@@ -21,7 +21,7 @@ func TestAQueueUpdateResetsSingleSettings(t *testing.T) {
 		Events: &penstock.EventSettings{Queue: "events", IncludeResult: true}, GroupWeights: map[string]float64{"a.b": 2, "c": 3},
 	}))(t)
 	queue := must(queues.Update(ctx, "q", penstock.QueueSettings{
-		RetryPolicy: &penstock.RetryPolicy{Jitter: penstock.Ptr(0.0)}, GroupWeights: map[string]float64{"d": 4},
+		RetryPolicy: &penstock.RetryPolicy{Jitter: new(0.0)}, GroupWeights: map[string]float64{"d": 4},
 		Reset: []string{"run_timeout", "retry_policy.max_attempts", "events.include_result", "group_weights.a.b"},
 	}))(t)
 	policy, events := queue.Settings.RetryPolicy, queue.Settings.Events

@@ -231,8 +231,7 @@ func TestMiddlewareWrapsAllHandlersAlsoThoseOfBatches(t *testing.T) {
 	got := []string{}
 	for _, task := range must(client.EnqueueMany(t.Context(), tasks))(t) {
 		result, err := penstock.Result[[]byte](t.Context(), client, task.ID)
-		var ended *penstock.EndedError
-		if errors.As(err, &ended) {
+		if ended, ok := errors.AsType[*penstock.EndedError](err); ok {
 			result = []byte(ended.Task.LastError().Message)
 		}
 		got = append(got, string(result))

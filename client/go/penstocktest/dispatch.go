@@ -135,7 +135,7 @@ func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
 	t.settleFiles(outcome.GetCompleted())
 	t.awaited = outcome.GetSnoozed().GetSteps()
 	if t.wakes = len(t.awaited) > 0; t.wakes {
-		t.State, t.suspended = pb.TaskState_TASK_STATE_BLOCKED, proto.Uint32(t.sequence)
+		t.State, t.suspended = pb.TaskState_TASK_STATE_BLOCKED, new(t.sequence)
 		t.Attempt--
 		return
 	}

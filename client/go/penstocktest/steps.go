@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"penstock.internal/penstock"
 	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/pb"
 )
@@ -159,11 +158,11 @@ func (s *store) applyStep(t *task, request *pb.ApplyStepRequest) error {
 	case *pb.ApplyStepRequest_Deferred:
 		one.Kind, one.State, one.deferred = pb.StepKind_STEP_KIND_DEFER, stepCompleted, action.Deferred
 	case *pb.ApplyStepRequest_Sleep:
-		one.Kind, one.wake = pb.StepKind_STEP_KIND_SLEEP, penstock.Ptr(s.advanced+action.Sleep.AsDuration())
+		one.Kind, one.wake = pb.StepKind_STEP_KIND_SLEEP, new(s.advanced+action.Sleep.AsDuration())
 	case *pb.ApplyStepRequest_Signal_:
 		one.Kind, one.Type = pb.StepKind_STEP_KIND_SIGNAL, action.Signal.Name
 		if timeout := action.Signal.Timeout; timeout != nil {
-			one.wake = penstock.Ptr(s.advanced + timeout.AsDuration())
+			one.wake = new(s.advanced + timeout.AsDuration())
 		}
 	case *pb.ApplyStepRequest_Call:
 		one.Kind, one.Sealed = pb.StepKind_STEP_KIND_CALL, true
@@ -171,7 +170,7 @@ func (s *store) applyStep(t *task, request *pb.ApplyStepRequest) error {
 	case *pb.ApplyStepRequest_Map_:
 		one.Kind, one.Sealed, one.maxFailures = pb.StepKind_STEP_KIND_MAP, action.Map.Last, action.Map.MaxFailures
 		for i, spec := range action.Map.Tasks {
-			if err := s.addChild(t, one, spec, proto.Uint32(one.Children)); err != nil {
+			if err := s.addChild(t, one, spec, new(one.Children)); err != nil {
 				return err
 			}
 			one.Children++

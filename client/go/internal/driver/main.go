@@ -122,8 +122,7 @@ func showError(err error) object {
 		"DATA_LOSS", "UNAUTHENTICATED",
 	}
 	shown := object{"code": names[code], "message": err.Error()}
-	var known *penstock.Error
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[*penstock.Error](err); ok {
 		shown["message"] = known.Message
 		if known.Field != "" {
 			shown["field"] = known.Field

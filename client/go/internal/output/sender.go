@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
@@ -95,7 +94,7 @@ func (s *Sender) nextRequest() (request *pb.EmitRequest, streams []*Stream) {
 	room := min(requestBytesMax, s.messageLimit) - requestOverhead
 	for len(s.ready) > 0 && len(streams) < batchesMax {
 		if stream := s.ready[0]; len(stream.pending) > 0 {
-			batch := &pb.OutputBatch{TaskId: stream.delivery.TaskId, FencingToken: stream.delivery.FencingToken, Offset: proto.Uint64(stream.offset)}
+			batch := &pb.OutputBatch{TaskId: stream.delivery.TaskId, FencingToken: stream.delivery.FencingToken, Offset: new(stream.offset)}
 			room -= batchOverhead
 			for i, write := range stream.pending {
 				if write.size > room && i+len(streams) > 0 {

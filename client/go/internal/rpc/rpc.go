@@ -68,11 +68,6 @@ func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, er
 		Backoff:           backoff.Config{BaseDelay: options.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: options.PauseMax},
 		MinConnectTimeout: connectTimeoutMax,
 	}
-	host, port, isName := dnsName(address)
-	if isName {
-		// Older versions of gRPC finish the backoff of the old address before they try a new one.
-		connect.Backoff.MaxDelay = min(options.PauseMax, time.Second/2)
-	}
 	settings := []grpc.DialOption{grpc.WithTransportCredentials(secrets)}
 	guard := &silenceGuard{TransportCredentials: secrets}
 	if inCluster {
@@ -80,6 +75,7 @@ func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, er
 		connect.MinConnectTimeout = options.ConnectTimeout
 		settings = guard.options()
 	}
+	host, port, isName := dnsName(address)
 	dns := &dnsResolver{host: host, port: port}
 	if isName {
 		settings = append(guard.options(), grpc.WithResolvers(dns))

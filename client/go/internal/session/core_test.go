@@ -34,7 +34,7 @@ func (s *script) welcome(welcome *pb.Welcome) []Cancel { return s.core.OnWelcome
 
 // deliver brings tasks of a type, named "a b c", with the token 1, and begins what has a slot.
 func (s *script) deliver(taskType, ids string) {
-	for _, id := range strings.Fields(ids) {
+	for id := range strings.FieldsSeq(ids) {
 		s.deliverOne(&pb.Delivery{TaskId: id, FencingToken: 1, Spec: &pb.TaskSpec{Type: taskType}, RunTimeout: durationpb.New(time.Minute)})
 	}
 }
