@@ -7,12 +7,11 @@ import { execFile, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
-const here = dirname(fileURLToPath(import.meta.url));
+const here = import.meta.dirname;
 const bin = process.env.PENSTOCK_BIN ?? join(here, '../../../build/release/bin');
 const rounds = Number(process.env.ROUNDS ?? 3);
 const scale = Number(process.env.SCALE ?? 1); // of the numbers of tasks: 0.1 to try it out

@@ -3,14 +3,13 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { bundleSession, generate } from './generate.mjs';
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '..');
+const root = join(import.meta.dirname, '..');
 const dist = join(root, 'dist');
 const entries = ['index', 'testing'];
-const bundled = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning' };
+const bundled = { bundle: true, platform: 'node', target: 'node26', logLevel: 'warning' };
 
 /** Penstock's version, which the whole project has from one place. */
 export function readVersion() {
@@ -82,4 +81,4 @@ export async function buildLibrary() {
   }
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) await buildLibrary();
+if (import.meta.main) await buildLibrary();

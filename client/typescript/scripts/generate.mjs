@@ -2,13 +2,12 @@
 // each method. Values have the forms that people use in JavaScript: durations are milliseconds, times are Dates, enums
 // are words in small letters, 64-bit numbers are numbers as long as they fit.
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { build } from 'esbuild';
 import protobuf from 'protobufjs';
 import { schemaText } from './schema.mjs';
 
-const here = dirname(fileURLToPath(import.meta.url));
+const here = import.meta.dirname;
 
 // The API's files: a copy beside the sources in a source package, the repository's own in a checkout.
 export function protoFolder() {
@@ -261,7 +260,7 @@ export async function bundleSession() {
     bundle: true,
     write: false,
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     format: 'cjs',
     minifySyntax: true,
     minifyWhitespace: true,
@@ -270,7 +269,7 @@ export async function bundleSession() {
   writeFileSync(join(here, '../src/gen/session_code.ts'), `export const sessionCode = ${text};\n`);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   generate();
   await bundleSession();
 }

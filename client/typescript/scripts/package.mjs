@@ -1,11 +1,10 @@
 // Makes build/penstock-queue-VERSION.tgz, which `npm install` takes.
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { buildLibrary, readVersion } from './build.mjs';
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '..');
+const root = join(import.meta.dirname, '..');
 const folder = join(root, 'build/package');
 
 await buildLibrary();

@@ -2,9 +2,8 @@
 export default async function* reportResults(events) {
   for await (const { type, data } of events) {
     if (type !== 'test:pass' && type !== 'test:fail') continue;
-    // Node 20 reports tests that a filter excludes as skipped. A file without selected tests is reported as one test.
-    if (data.skip === 'test name does not match pattern' || data.file?.endsWith(`/${data.name}`)) continue;
-    if (data.name === data.file) continue;
+    // A file without selected tests is reported as one test.
+    if (data.name === data.file || data.file?.endsWith(`/${data.name}`)) continue;
     const skip = data.skip ?? data.todo ?? false;
     if (skip === false && data.details.type === 'suite') continue;
     const skipReason = skip === false ? undefined : (skip !== true && skip) || 'no reason given';

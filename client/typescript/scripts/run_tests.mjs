@@ -3,10 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, parse } from 'node:path';
-import { URL } from 'node:url';
 
 const noTestsSelected = 5;
-const reporter = new URL('result_reporter.mjs', import.meta.url).href;
+const reporter = import.meta.resolve('./result_reporter.mjs');
 
 /**
  * @param {string[]} files
@@ -37,7 +36,7 @@ function run(files, options) {
  * @returns {number} The exit status: 0, 1 if a test failed, or 5 if none was selected.
  */
 export function runTests(area, files, filter, options = []) {
-  const pattern = new RegExp(filter.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'i');
+  const pattern = new RegExp(RegExp.escape(filter), 'i');
   const matching = files.filter((file) => pattern.test(parse(file).name));
   const others = files.filter((file) => !matching.includes(file));
   const runs = [

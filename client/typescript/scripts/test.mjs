@@ -1,13 +1,12 @@
 // Runs the tests: node scripts/test.mjs [--full] [--build-only] [FILTER]. Penstock's programs are in PENSTOCK_BIN or build/dev/bin.
 import { existsSync, readdirSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
 import { bundleSession, generate } from './generate.mjs';
 import { runTests } from './run_tests.mjs';
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '..');
+const root = join(import.meta.dirname, '..');
 const out = join(root, 'build/test');
 const bin = process.env.PENSTOCK_BIN ?? join(root, '../../build/dev/bin');
 const broker = join(bin, 'penstock-broker');
@@ -42,7 +41,7 @@ await build({
   bundle: true,
   packages: 'external',
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   format: 'cjs',
   sourcemap: true,
   logLevel: 'warning',

@@ -583,7 +583,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     options?: CallSettings,
   ): Promise<PromiseSettledResult<Result>[]>;
   async waitAll(tasks: Iterable<unknown>, options: CallSettings = {}): Promise<PromiseSettledResult<unknown>[]> {
-    if (typeof tasks !== 'object' || !(Symbol.iterator in Object(tasks)))
+    if (typeof tasks !== 'object' || !(Symbol.iterator in (Object(tasks) as object)))
       throw invalidField('tasks', `must be an array or an iterable, got ${shown(tasks)}`);
     const all = [...tasks];
     const ids = all.map(idOf);

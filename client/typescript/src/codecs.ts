@@ -1,5 +1,4 @@
 // Calls an application's codec. Its `decode` cannot see the content type, and many JSON values are also valid Protobuf.
-import { types } from 'node:util';
 import { PenstockError, shown } from './errors';
 import { fromJson } from './json/decode';
 import type { AnyCodec } from './payload';
@@ -51,7 +50,7 @@ function convert(codec: AnyCodec, value: unknown, field: string): unknown {
   try {
     return codec.fromJson!(value);
   } catch (cause) {
-    const problem = types.isNativeError(cause) ? cause.message : shown(cause);
+    const problem = Error.isError(cause) ? cause.message : shown(cause);
     throw new ConversionError('INVALID_ARGUMENT', `the codec cannot convert the ${field}: ${problem}`, { cause });
   }
 }

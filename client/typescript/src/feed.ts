@@ -33,13 +33,8 @@ export class Feeds {
     signal: AbortSignal | undefined,
     channel: Channel,
   ): AsyncGenerator<Told<Response>, void, undefined> {
-    // In Node.js 20, each `AbortSignal.any` would leave an entry in the client's signal.
-    const sources = signal === undefined ? [this.closing.signal] : [signal, this.closing.signal];
-    const stopping = new AbortController();
-    const stop = stopping.signal;
-    const forward = (): void => stopping.abort(sources.find(({ aborted }) => aborted)!.reason);
-    for (const source of sources) source.throwIfAborted();
-    for (const source of sources) onAbort(source, forward);
+    const stop = AbortSignal.any(signal === undefined ? [this.closing.signal] : [signal, this.closing.signal]);
+    stop.throwIfAborted();
     channel.hold();
     try {
       const since = channel.route.turn;
@@ -72,7 +67,6 @@ export class Feeds {
         await this.stops.sleep(wait, stop);
       }
     } finally {
-      for (const source of sources) source.removeEventListener('abort', forward);
       channel.release();
     }
   }

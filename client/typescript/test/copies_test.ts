@@ -57,11 +57,11 @@ for (const format of ['cjs', 'esm'] as const) {
     const contents = `
       import { propagation, trace } from '@opentelemetry/api';
       import { W3CTraceContextPropagator } from '@opentelemetry/core';
-      import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base';
+      import { TracerProvider } from '@opentelemetry/sdk-trace';
       import { Client } from './src/index';
       propagation.setGlobalPropagator(new W3CTraceContextPropagator());
       const printer = { onStart() {}, onEnd: (span) => console.log(span.name) };
-      trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [printer] }));
+      trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [printer] }));
       new Client({ endpoint: '${broker.endpoint}' }).enqueue('bundled', 't');`;
     const outfile = join(directory, format === 'esm' ? 'app.mjs' : 'app.cjs');
     const stdin = { contents, resolveDir: process.cwd() };

@@ -18,4 +18,4 @@ export async function bytesOf(content: Promise<Readable>): Promise<Buffer> {
 export const textOf = async (content: Promise<Readable>): Promise<string> => String(await bytesOf(content));
 
 /** A pattern whose period divides no part size. */
-export const patterned = (size: number): Buffer => Buffer.alloc(size, '0123456789a');
+export const patterned = (size: number): Buffer<ArrayBuffer> => Buffer.alloc(size, '0123456789a');

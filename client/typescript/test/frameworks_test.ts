@@ -41,7 +41,7 @@ before(async () => {
       outfile: join(directory, file),
       bundle: true,
       platform: 'node',
-      target: 'node20',
+      target: 'node26',
       format,
     });
   }
@@ -70,7 +70,7 @@ test('webpack bundles a program without warnings', async () => {
     entry,
     `import { Client, TestBroker, Worker } from './library.mjs';\n${scenario}\nscenario().then(console.log);`,
   );
-  const compiler = webpack({ entry, mode: 'production', target: 'node20', output: { path: directory } });
+  const compiler = webpack({ entry, mode: 'production', target: 'node26', output: { path: directory } });
   const { errors, warnings } = (await promisify(compiler.run.bind(compiler))())!.compilation;
   assert.deepEqual(
     [...errors, ...warnings].map(({ message }) => message),

@@ -47,7 +47,7 @@ const { value: accepted } = fc.letrec((tie) => ({
 }));
 
 test('accepted values round-trip as payload and result', async () => {
-  const values = fc.sample(accepted, { seed, numRuns: 500 });
+  const values = await fc.sample(accepted, { seed, numRuns: 500 });
   await Promise.all(values.map(async (value) => assert.deepEqual(await run('echo', value), value)));
 });
 

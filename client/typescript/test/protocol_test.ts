@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -15,7 +15,7 @@ const refusal = { code: 'FAILED_PRECONDITION', message: /has protocol 1, .* upgr
 
 /** Reports `protocol`, or is unavailable without one. It answers all other calls like EnqueueMany. */
 async function startBroker(t: TestContext, protocol: number | undefined) {
-  const server = createServer().on('stream', (stream, headers) => {
+  const server = createServer().on('stream', (stream: ServerHttp2Stream, headers) => {
     const method = basename(headers[':path']!);
     broker.calls.push(method);
     const w = messageWriter();

@@ -44,7 +44,7 @@ async function startProxy(t: TestContext, fault: Fault | undefined) {
   const sockets: Socket[] = [];
   let healthy = false;
   let faults = 0;
-  const faulty = createServer().on('stream', (stream) => {
+  const faulty = createServer().on('stream', (stream: ServerHttp2Stream) => {
     faults++;
     stream.on('error', ignore).resume();
     fault?.(stream);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ChildFailed, defineTask, RejectError, Suspended, Workflow, type DurableSteps } from '../src/index';
-import { crc32, portableCrc32 } from '../src/steps/crc32';
+import { crc32 } from '../src/steps/crc32';
 import { fakeTask, TestQueue, waitForStep } from '../src/testing';
 import { broker, client, latch, makeWorker, until, useBroker } from './worker_setup';
 
@@ -161,10 +161,9 @@ test('the helpers without a broker point to TestBroker', async () => {
   await assert.rejects(queue.client.enqueueWorkflow(new Workflow('a', { queue: 'a' })), /use TestBroker/);
 });
 
-test('both CRC-32 implementations continue a checksum', () => {
-  for (const crc of [crc32, portableCrc32])
-    assert.equal(
-      ['1234', Buffer.alloc(0), Buffer.from('56789')].reduce((sum, part) => crc(part, sum), 0),
-      0xcbf43926,
-    );
+test('CRC-32 continues a checksum across an empty part', () => {
+  assert.equal(
+    ['1234', Buffer.alloc(0), Buffer.from('56789')].reduce((sum, part) => crc32(part, sum), 0),
+    0xcbf43926,
+  );
 });

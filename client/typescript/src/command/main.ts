@@ -23,7 +23,7 @@ async function importWorker(url: string): Promise<Worker | undefined> {
   Reflect.deleteProperty(globalThis, Symbol.for(importingName));
   // The exports of a CommonJS module are its default export.
   const candidates = [module.worker, module.default, module.default?.worker, module.default?.default];
-  return candidates.find((value) => Symbol.for(launcherName) in Object(value)) as Worker | undefined;
+  return candidates.find((value) => Symbol.for(launcherName) in (Object(value) as object)) as Worker | undefined;
 }
 
 async function runWorker(flags: Flags, logger: Logger): Promise<number> {

@@ -112,7 +112,7 @@ function contentOf(source: unknown, field: string): Content {
     deferError(source);
     return { inspect, open: () => nodeChunks(source, field) };
   }
-  if (Symbol.asyncIterator in Object(source))
+  if (Symbol.asyncIterator in (Object(source) as object))
     return { inspect, open: () => iteratorChunks(source as AsyncIterable<unknown>, field) };
   throw invalidField(field, `must be ${kinds}, got ${shown(source)}`);
 }

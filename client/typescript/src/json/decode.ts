@@ -2,17 +2,16 @@
 import { isUtf8 } from 'node:buffer';
 import { invalidField } from '../errors';
 
-const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
-
 /** Throws a SyntaxError for invalid JSON, and a PenstockError for a number that JavaScript cannot represent. */
 export function fromJson(bytes: Buffer, field: string): unknown {
   const text = bytes.toString();
   if (text.includes('\uFFFD') && !isUtf8(bytes)) throw new SyntaxError('invalid UTF-8');
   const value: unknown = JSON.parse(text);
+  // A reviver makes parsing several times slower, so it runs only where a number needs it.
   if (!hasUnsafeNumber(value)) return value;
-  // Node.js 20 gives a reviver no source text, so a second parse provides each number's literal.
-  const quoted = text.replace(stringOrNumber, (token) => (token.startsWith('"') ? token : `"${token}"`));
-  return restoreIntegers(value, JSON.parse(quoted), field);
+  const exact: unknown = JSON.parse(text, reviveInteger);
+  rejectInfinity(exact, field);
+  return exact;
 }
 
 function hasUnsafeNumber(value: unknown): boolean {
@@ -23,18 +22,14 @@ function hasUnsafeNumber(value: unknown): boolean {
   return false;
 }
 
-/** `literals` has the structure of `value`, with the source text in place of each number. */
-function restoreIntegers(value: unknown, literals: unknown, path: string): unknown {
-  if (typeof value === 'number' && hasUnsafeNumber(value)) {
-    const literal = literals as string;
-    if (/^-?\d+$/.test(literal)) return BigInt(literal);
-    if (!Number.isFinite(value)) throw invalidField(path, 'is too large for a JavaScript number; send it as a string');
-  } else if (typeof value === 'object' && value !== null) {
-    const parts = value as Record<string, unknown>;
-    for (const key of Object.keys(parts)) {
-      const inner = Array.isArray(value) ? `${path}[${key}]` : `${path}.${key}`;
-      parts[key] = restoreIntegers(parts[key], (literals as Record<string, unknown>)[key], inner);
-    }
-  }
-  return value;
+function reviveInteger(_key: string, value: unknown, { source = '' }: { source?: string } = {}): unknown {
+  return !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value;
+}
+
+function rejectInfinity(value: unknown, path: string): void {
+  if (value === Infinity || value === -Infinity)
+    throw invalidField(path, 'is too large for a JavaScript number; send it as a string');
+  if (typeof value !== 'object' || value === null) return;
+  for (const [key, part] of Object.entries(value))
+    rejectInfinity(part, Array.isArray(value) ? `${path}[${key}]` : `${path}.${key}`);
 }

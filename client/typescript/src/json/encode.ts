@@ -6,7 +6,7 @@ import { isRecord } from '../options';
 /** Deeper values take the slow path, which detects cycles. */
 const plainDepthMax = 64;
 const unsupported = 'which JSON cannot represent';
-const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean };
+const { isRawJSON } = JSON as JSON & { isRawJSON: (value: unknown) => boolean };
 
 /** With `exact`, a type describes the value that is read back, so conversions such as that of a Date are rejected. */
 export function toJson(value: unknown, field: string, sortKeys = false, exact = false): string {
@@ -15,7 +15,7 @@ export function toJson(value: unknown, field: string, sortKeys = false, exact = 
     return write(value, '', field, { ancestors: new Set(), sortKeys, exact });
   } catch (error) {
     if (error instanceof PenstockError) throw error;
-    const why = types.isNativeError(error) ? error.message : shown(error);
+    const why = Error.isError(error) ? error.message : shown(error);
     throw invalidField(field, `cannot be encoded as JSON: ${why}`, { cause: error });
   }
 }
@@ -51,7 +51,7 @@ function write(given: unknown, key: string, path: string, walk: Walk): string {
   if (problem !== undefined) throw invalidField(path, problem);
   if (typeof value === 'bigint') return String(value);
   if (typeof value === 'number') return writeNumber(value);
-  if (typeof value !== 'object' || value === null || isRawJSON?.(value)) return JSON.stringify(value);
+  if (typeof value !== 'object' || value === null || isRawJSON(value)) return JSON.stringify(value);
   if (ancestors.has(value)) throw invalidField(path, `contains itself, ${unsupported}`);
   ancestors.add(value);
   const parts = Array.isArray(value)
@@ -129,7 +129,7 @@ function problemOfObject(value: object): string | undefined {
   if (Symbol.iterator in value || Symbol.asyncIterator in value)
     return `is ${shown(value)}, ${unsupported}; use an object or array`;
   if (types.isPromise(value)) return `is a Promise, ${unsupported}; await it`;
-  if (types.isNativeError(value) || value instanceof Error) return `is an Error, ${unsupported}; send its message`;
+  if (Error.isError(value) || value instanceof Error) return `is an Error, ${unsupported}; send its message`;
   if (types.isRegExp(value)) return `is a RegExp, ${unsupported}; send it as a string`;
   if (Object.keys(value).length > 0) return undefined;
   const hidesState = !isRecord(value) || Object.getOwnPropertyNames(prototype).some((name) => name !== 'constructor');

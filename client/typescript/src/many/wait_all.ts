@@ -11,7 +11,7 @@ const requestTasksMax = 1000;
 export type Outcomes = Map<string, Task | PenstockError>;
 
 export function idOf(task: unknown, index: number): string {
-  const id: unknown = typeof task === 'string' ? task : (Object(task) as { id?: unknown }).id;
+  const id = typeof task === 'string' ? task : (Object(task) as { id?: unknown }).id;
   if (typeof id === 'string') return id;
   throw invalidField(`tasks[${index}]`, `must be a task or its ID, got ${shown(task)}`);
 }

@@ -11,7 +11,10 @@ const loneSurrogate = /(?<!\\)(?:\\\\)*\\ud[89a-f]/;
 export function encodeItem(value: unknown, limits: Limits): string {
   if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value))
     throw invalidField('value', 'is binary data, but output items are JSON; emit decoded text or a Base64 string');
-  if (types.isGeneratorObject(value) || (Symbol.asyncIterator in Object(value) && !('toJSON' in Object(value))))
+  if (
+    types.isGeneratorObject(value) ||
+    (Symbol.asyncIterator in (Object(value) as object) && !('toJSON' in (Object(value) as object)))
+  )
     throw invalidField('value', 'is a generator or stream; loop over it, and emit each item');
   const json = toJson(value, 'value');
   if (json.includes('\\ud') && loneSurrogate.test(json))

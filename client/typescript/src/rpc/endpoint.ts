@@ -35,7 +35,9 @@ export function readEndpoint(text: string): Endpoint | undefined {
 /** The brokers' addresses: what was given, `PENSTOCK_ENDPOINT`, or the default. Commas, semicolons or blanks part them. */
 export function toEndpoints(given: string | readonly string[] | undefined): Endpoint[] {
   const all = given ?? (process.env['PENSTOCK_ENDPOINT'] || defaultEndpoint);
-  const entries = [all].flat().flatMap((text) => (typeof text === 'string' ? (text.match(/[^,;\s]+/g) ?? []) : [text]));
+  const entries = [all]
+    .flat()
+    .flatMap((text: unknown) => (typeof text === 'string' ? (text.match(/[^,;\s]+/g) ?? []) : [text]));
   return [...new Set<unknown>(entries.length > 0 ? entries : [all])].map((entry) => {
     const endpoint = typeof entry === 'string' ? readEndpoint(entry) : undefined;
     if (endpoint !== undefined) return endpoint;

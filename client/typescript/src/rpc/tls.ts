@@ -139,8 +139,6 @@ export function connectOptions(settings: TlsSettings): ConnectionOptions {
   return { secureContext: cached.secureContext, ...input };
 }
 
-/** From version 22.15 on, Node.js also reads the certificate stores of Windows and macOS. */
-function nodeRoots(): readonly string[] {
-  const { getCACertificates } = tls as { getCACertificates?: (store: string) => string[] };
-  return getCACertificates ? [...getCACertificates('default'), ...getCACertificates('system')] : tls.rootCertificates;
+function nodeRoots(): string[] {
+  return [...tls.getCACertificates('default'), ...tls.getCACertificates('system')];
 }

@@ -110,7 +110,7 @@ export class Checkpoints {
   }
 
   private toState(given: string | Uint8Array): Uint8Array {
-    if (typeof given !== 'string' && !(Array.isArray(given) || 'byteLength' in Object(given))) {
+    if (typeof given !== 'string' && !(Array.isArray(given) || 'byteLength' in (Object(given) as object))) {
       throw invalidField('checkpoint', `must be a string or a Uint8Array, got ${shown(given)}; use JSON.stringify`);
     }
     const state = typeof given === 'string' ? Buffer.from(given) : new Uint8Array(given);

@@ -1,5 +1,5 @@
 // Turns any thrown value into plain data of bounded size. Nothing here throws, whatever the value's getters do.
-import { inspect, types } from 'node:util';
+import { inspect } from 'node:util';
 import { PenstockError } from '../errors';
 import { RejectError, Release, RetryError, Snooze } from './outcomes';
 import { cut, cutMiddle } from './text';
@@ -42,7 +42,7 @@ export function isInstance<Instance>(value: unknown, type: new (...args: never[]
 /** Also recognizes errors of another realm: under jest, those of Node's own modules are not `instanceof Error`. */
 export function isError(value: unknown): value is Error {
   if (typeof value !== 'object' || value === null) return false;
-  if (types.isNativeError(value) || isInstance(value, Error)) return true;
+  if (Error.isError(value) || isInstance(value, Error)) return true;
   return orElse(() => Object.prototype.toString.call(value) === '[object DOMException]', false);
 }
 

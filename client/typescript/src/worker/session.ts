@@ -519,6 +519,6 @@ if (sessionOptions.probes) serveProbes(sessionOptions.probes, () => session?.hea
 port.on('message', (message: ToThread | string) => {
   if (typeof message === 'string') session?.onMain(unpackTurn(message));
   else if (message.kind === 'start')
-    session = new Session(sessionOptions, (each, move) => port.postMessage(each, move));
+    session = new Session(sessionOptions, (each, move) => port.postMessage(each, move ?? []));
   else session?.onMain(message);
 });

@@ -124,8 +124,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
    * with `CANCELLED` without waiting for them.
    */
   async run(): Promise<void> {
-    let interrupt: (error: PenstockError) => void;
-    const interrupted = new Promise<never>((_, reject) => (interrupt = reject));
+    const { promise: interrupted, reject: interrupt } = Promise.withResolvers<never>();
     const removeListeners = onShutdownSignals(
       () => void this.stop(),
       (signal) => {

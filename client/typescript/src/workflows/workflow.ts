@@ -18,6 +18,7 @@ import type { ChildOptions, StepCondition, Tolerated } from './types';
 declare const valueType: unique symbol;
 
 /** Stands for the result of a step, or for another value that exists only when the graph runs. */
+// eslint-disable-next-line @typescript-eslint/no-unnecessary-type-parameters -- it types the payloads of later steps
 export class StepRef<Value = unknown> {
   static {
     brand(this, 'StepRef');
