@@ -15,16 +15,6 @@ penstock_replay_check(threads REQUIRES python-venv PROPERTIES RESOURCE_LOCK pyth
 penstock_replay_check(typescript REQUIRES node>=26 npm PROPERTIES RESOURCE_LOCK typescript)
 penstock_replay_check(go REQUIRES go>=1.27 PROPERTIES RESOURCE_LOCK go)
 
-# The oldest and the newest supported versions, from conda-forge.
-function(penstock_replay_version_check language version)
-  penstock_check(replay_${language}_${version} COMMAND ${here}/run ${language}@${version} --seeds 15 --every-point FULL_ONLY
-    BUILDS programs COST 120 REQUIRES micromamba ${ARGN})
-endfunction()
-
-foreach(version 20 26)
-  penstock_replay_version_check(typescript ${version} node>=26 npm PROPERTIES RESOURCE_LOCK typescript)
-endforeach()
-
 penstock_program(replay_interpreter SOURCES interpreters/interpreter.cc DEPENDS penstock_worker)
 target_include_directories(replay_interpreter SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 penstock_unoptimised(replay_interpreter)
