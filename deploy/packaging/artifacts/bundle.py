@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .elf import architecture_of
+from .runtime import LIBSTDCXX, cxx_runtime
 from .sbom import Component, write_notices, write_sbom
 from .sysroot import Sysroot
 from .tools import SOURCE, PackagingError, copy, run, tar, write
@@ -17,8 +18,8 @@ PLUGINS = "lib/penstock/plugins"
 # Only deploy/demo runs this program, so it stays out of PATH.
 INSTALLED_AS = {"bin/report_demo": "lib/penstock/report_demo"}
 HEADER_ONLY_PACKAGES = ("libcli11-dev", "nlohmann-json3-dev")
-# glibc must match the host's loader, and a plug-in that was built on the host needs the host's C++ runtime.
-HOST_LIBRARY = re.compile(r"ld-linux|lib(c|m|dl|rt|pthread|resolv|stdc\+\+|gcc_s)\.so")
+# glibc must match the host's loader, and it loads libgcc_s itself to unwind threads.
+HOST_LIBRARY = re.compile(r"ld-linux|lib(c|m|dl|rt|pthread|resolv|gcc_s)\.so")
 
 
 @dataclass(frozen=True)
@@ -77,13 +78,17 @@ def _collect(build: Path, root: Path, work: Path, search_paths: dict[str, str], 
         # The symbol table stays, because the programs symbolize their own profiles and stack traces.
         run(f"{sysroot.architecture.triplet}-strip", "--strip-debug", binaries[-1])
         run("patchelf", "--set-rpath", search_path, binaries[-1])
-    libraries = sysroot.libraries_of(binaries)
+    runtime_file, runtime = cxx_runtime(cache)
+    libraries = sysroot.libraries_of(binaries, {LIBSTDCXX: runtime_file})
     bundled = [name for name in libraries if not HOST_LIBRARY.match(name)]
     for name in bundled:
         binaries.append(copy(libraries[name], directory / "lib" / name))
+        if name == LIBSTDCXX:
+            run(f"{sysroot.architecture.triplet}-strip", "--strip-unneeded", binaries[-1])
         run("patchelf", "--set-rpath", "$ORIGIN", binaries[-1])
 
-    components = [*sysroot.components([*sysroot.packages_of(bundled), *HEADER_ONLY_PACKAGES]), *embedded]
+    packages = sysroot.packages_of(set(bundled) - {LIBSTDCXX})
+    components = [*sysroot.components([*packages, *HEADER_ONLY_PACKAGES]), runtime, *embedded]
     write_notices(directory, components)
     write_sbom(directory, "application", version, components)
     copy(SOURCE / "LICENSE", directory / "LICENSE")

@@ -38,9 +38,9 @@ def needed_libraries(file: Path) -> list[str]:
 
 
 def manylinux_version(files: Iterable[Path]) -> str:
-    """The oldest manylinux platform, such as 2_36, whose glibc and libstdc++ can load the files."""
+    """The oldest manylinux platform, such as 2_36, whose glibc and libgcc_s can load the files."""
     versions = run("readelf", "--version-info", *files)
     glibc = max(map(int, re.findall(r"Name: GLIBC_2\.(\d+)", versions)))
-    libstdcxx = max(map(int, re.findall(r"Name: GLIBCXX_3\.4\.(\d+)", versions)))
-    # manylinux_2_35 guarantees GCC 12's libstdc++, and manylinux_2_39 guarantees GCC 14's.
-    return f"2_{max(glibc, 35 if libstdcxx <= 30 else 39)}"
+    libgcc = max(map(int, re.findall(r"Name: GCC_(\d+)", versions)))
+    # manylinux_2_35 guarantees GCC 12's libgcc_s, and manylinux_2_39 guarantees GCC 14's.
+    return f"2_{max(glibc, 35 if libgcc <= 12 else 39)}"

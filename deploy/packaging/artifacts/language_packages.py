@@ -16,7 +16,10 @@ from .tools import SOURCE, copy, run, tar, write
 
 
 def make_wheels(bundle: Bundle, work: Path, out: Path) -> None:
-    run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", out, _copy_library("python", work))
+    run(sys.executable, "-m", "venv", work / "tools")
+    python = work / "tools/bin/python"
+    run(python, "-m", "pip", "install", "wheel~=0.48")
+    run(python, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", out, _copy_library("python", work))
 
     tree = work / "programs"
     shutil.copytree(bundle.directory, tree / "penstock_bin")
@@ -34,7 +37,7 @@ def make_wheels(bundle: Bundle, work: Path, out: Path) -> None:
     write(info / "WHEEL", f"Wheel-Version: 1.0\nGenerator: penstock\nRoot-Is-Purelib: false\nTag: {tag}\n")
     scripts = "".join(f"{program} = penstock_bin:{program.replace('-', '_')}\n" for program in PROGRAMS)
     write(info / "entry_points.txt", f"[console_scripts]\n{scripts}")
-    run(sys.executable, "-m", "wheel", "pack", "--dest-dir", out, tree)
+    run(python, "-m", "wheel", "pack", "--dest-dir", out, tree)
 
 
 def make_npm_packages(bundle: Bundle, work: Path, out: Path) -> None:

@@ -26,6 +26,7 @@ LICENSES = {
     "e2fsprogs": "MIT",
     "expat": "MIT",
     "fmtlib": "MIT",
+    "gcc": "GPL-3.0-or-later WITH GCC-exception-3.1",
     "gcc-12": "GPL-3.0-or-later WITH GCC-exception-3.1",
     "gflags": "BSD-3-Clause",
     "glibc": "LGPL-2.1-or-later",
@@ -76,8 +77,8 @@ NOTICE = """\
 Penstock includes the software below. NAME.txt contains each component's copyright notices and license terms. Where it
 refers to /usr/share/common-licenses, see common-licenses in this directory.
 
-The shared libraries are unmodified except for their library search path. They are linked dynamically, so you can
-replace them with your own builds.
+The shared libraries are unmodified except for their library search path and the removal of debug information. They are
+linked dynamically, so you can replace them with your own builds.
 
 | Name | Version | Main license | Source code |
 |---|---|---|---|

@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
@@ -17,14 +17,14 @@ class Sysroot:
     root: Path
     architecture: Architecture
 
-    def libraries_of(self, files: Iterable[Path]) -> dict[str, Path]:
-        """The direct and indirect shared libraries of the files, by soname."""
+    def libraries_of(self, files: Iterable[Path], replacements: Mapping[str, Path]) -> dict[str, Path]:
+        """The direct and indirect shared libraries of the files, by soname. Replacements take precedence."""
         found: dict[str, Path] = {}
         pending = list(files)
         while pending:
             for name in needed_libraries(pending.pop()):
                 if name not in found:
-                    found[name] = self.library(name)
+                    found[name] = replacements.get(name) or self.library(name)
                     pending.append(found[name])
         return found
 

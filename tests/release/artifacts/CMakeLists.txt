@@ -10,7 +10,7 @@ list(APPEND needs node>=26 npm go>=1.27 python-venv)
 penstock_check(artifacts_build COMMAND ${PROJECT_SOURCE_DIR}/deploy/package --build-dir ${PROJECT_BINARY_DIR}
   --only tarball,wheel,npm,go,image,relay-image --out ${PROJECT_BINARY_DIR}/tests/artifacts ${needs} COST 100 PROPERTIES FIXTURES_SETUP artifacts)
 foreach(suite contents clean_debian image)
-  penstock_check(artifacts_${suite} COMMAND Python3::Interpreter ${here}/${suite}_test.py ${needs} curl mmdebstrap
+  penstock_check(artifacts_${suite} COMMAND Python3::Interpreter ${here}/${suite}_test.py ${needs} curl micromamba mmdebstrap
     FILTER unittest COST 100 PROPERTIES FIXTURES_REQUIRED artifacts RESOURCE_LOCK minimal_debian)
 endforeach()
 penstock_check(artifacts_scan COMMAND Python3::Interpreter ${here}/scan_images.py ${needs} micromamba

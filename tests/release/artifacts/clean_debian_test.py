@@ -3,7 +3,6 @@
 import json
 import re
 import shutil
-import sys
 import time
 import unittest
 from pathlib import Path
@@ -12,6 +11,7 @@ from tempfile import TemporaryDirectory
 from containers import Container, run
 from release import ARTIFACTS, SOURCE, UID, InstallationTest, artifact, debian_archive, http_get, wait_for_broker
 
+PYTHON = "3.15"
 PYTEST_FILE = """
 import penstock
 
@@ -37,7 +37,6 @@ def code_block(page: str, containing: str) -> str:
 
 class Debian12(InstallationTest):
     suite = "bookworm"
-    python = "3.11"
     bundle: Path
 
     @classmethod
@@ -52,13 +51,16 @@ class Debian12(InstallationTest):
         spec["process"]["env"] += ["HOME=/work", "PIP_NO_INDEX=1", "PIP_FIND_LINKS=/wheels", "npm_config_offline=true"]
         (cls.bundle / "config.json").write_text(json.dumps(spec))
 
-        # Debian 12's own Node.js is too old for the library.
+        # Debian's own Node.js and Python are too old for the libraries.
         shutil.copy(run("node", "--print", "process.execPath").strip(), root / "usr/local/bin")
         npm = Path(run("sh", "-c", "command -v npm").strip()).resolve().parents[1]
         shutil.copytree(npm, root / "usr/local/lib/npm")
         (root / "usr/local/bin/npm").symlink_to("../lib/npm/bin/npm-cli.js")
-        options = ["--only-binary=:all:", f"--python-version={cls.python}", f"--dest={root}/wheels"]
-        run(sys.executable, "-m", "pip", "download", *options, "grpcio", "protobuf", "pytest")
+        python = Path(run(SOURCE / "tests/support/conda_env", "python", f"python={PYTHON}", "pip").strip(), "python3")
+        shutil.copytree(python.parents[1], root / "opt/python", symlinks=True)
+        (root / "usr/local/bin/python3").symlink_to("/opt/python/bin/python3")
+        options = ["--only-binary=:all:", f"--dest={root}/wheels"]
+        run(python, "-m", "pip", "download", *options, "grpcio", "protobuf", "pytest")
 
     def start(self, *args: str, path: str = "/work/bin", netns: str | None = None) -> Container:
         mounts = {"/work": self.work, "/work/build/packages": ARTIFACTS}
@@ -78,11 +80,12 @@ class Debian12(InstallationTest):
         worker = self.start("penstock-worker", "--config", config, path=path, netns=broker.netns)
         self.check_main_job(broker, installed_at)
         for container in (worker, broker):
-            # Process 1 is the program itself, and takes only the C and C++ runtimes from the system.
+            # Process 1 is the program itself, and takes only the C runtime from the system.
             maps = Path(f"/proc/{container.pid}/maps").read_text()
             self.assertIn(f"{prefix}/lib/libgrpc.so", maps)
+            self.assertIn(f"{prefix}/lib/libstdc++.so", maps)
             from_system = set(re.findall(r" /usr/lib/\S*/lib(\S+)\.so", maps))
-            self.assertEqual(from_system - {"pthread", "resolv"}, {"c", "m", "stdc++", "gcc_s"})
+            self.assertEqual(from_system - {"dl", "pthread", "resolv"}, {"c", "m", "gcc_s"})
             self.assertEqual(container.stop(), 0, container.log())
 
         for name in ("deploy", "tests/testdata/junit"):
@@ -116,7 +119,7 @@ class Debian12(InstallationTest):
     def test_wheels(self) -> None:
         start = time.monotonic()
         self.shell(code_block("deploy/README.md", "pip install"))
-        self.check_programs("/work/.venv/bin", f"/work/.venv/lib/python{self.python}/site-packages/penstock_bin", start)
+        self.check_programs("/work/.venv/bin", f"/work/.venv/lib/python{PYTHON}/site-packages/penstock_bin", start)
 
         # The virtual environment is not activated, as in an IDE.
         (self.work / "test_mail.py").write_text(PYTEST_FILE)
@@ -141,7 +144,6 @@ class Debian12(InstallationTest):
 
 class Debian13(Debian12):
     suite = "trixie"
-    python = "3.13"
 
 
 if __name__ == "__main__":

@@ -26,6 +26,27 @@ for component in json.loads(text)["components"]:
     assert all(key.startswith("LicenseRef-") for key in unknown), unknown
 sys.exit(JsonStrictValidator(SchemaVersion.V1_6).validate_str(text))
 """
+# auditwheel assumes that libstdc++ is the system's, even if the wheel has it. Another test checks the bundled one.
+AUDIT_WHEEL = """
+import sys
+from auditwheel import main, wheel_abi
+
+find = wheel_abi.elf_find_versioned_symbols
+wheel_abi.elf_find_versioned_symbols = lambda elf: (need for need in find(elf) if need[0] != "libstdc++.so.6")
+sys.exit(main.main())
+"""
+
+
+def elf_files(root: Path) -> list[Path]:
+    files = (file for file in root.rglob("*") if file.is_file() and not file.is_symlink())
+    return [file for file in files if file.read_bytes().startswith(b"\x7fELF")]
+
+
+def symbol_versions(file: Path, section: str) -> set[str]:
+    """The C++ runtime's versions in the section `definition` or `needs`."""
+    sections = run("readelf", "--version-info", file).split("\nVersion ")
+    text = "".join(text for text in sections if text.startswith(section))
+    return set(re.findall(r"Name: ((?:GLIBCXX|CXXABI)_\S+)", text))
 
 
 class Contents(unittest.TestCase):
@@ -56,12 +77,27 @@ class Contents(unittest.TestCase):
             self.assertIn(".symtab", sections)
             self.assertNotIn(".debug_info", sections)
 
+    def test_binaries_use_the_bundled_cxx_runtime_and_no_path_of_the_build_machine(self) -> None:
+        tarball = self.unpack_tarball()
+        images = (unpack(artifact(f"*.{kind}.tar"), self.directory / kind) for kind in ("oci", "relay-oci"))
+        for prefix in (tarball, *(image / "rootfs/opt/penstock" for image in images)):
+            runtime = prefix / "lib/libstdc++.so.6"
+            provided = symbol_versions(runtime, "definition")
+            self.assertIn("GLIBCXX_3.4", provided)
+            for file in elf_files(prefix):
+                self.assertEqual(symbol_versions(file, "needs") - provided, set(), file)
+                for directory in run("patchelf", "--print-rpath", file).strip().split(":"):
+                    self.assertRegex(directory, r"^\$ORIGIN(/|$)", file)
+            for program in (prefix / "bin").iterdir():
+                (loaded,) = re.findall(r"libstdc\+\+\.so\.6 => (.+) \(0x", run("ldd", program))
+                self.assertTrue(runtime.samefile(loaded), f"{program} loads {loaded}")
+
     def test_every_library_has_a_license_and_an_sbom_entry(self) -> None:
         tarball = self.unpack_tarball()
         image = unpack(artifact("*.oci.tar"), self.directory / "image") / "rootfs"
         relay = unpack(artifact("*.relay-oci.tar"), self.directory / "relay") / "rootfs"
         installed = re.findall(r"^([^:\s]+):.*-linux-gnu/(.+)", run("dpkg", "--search", "*.so.*"), re.MULTILINE)
-        owners = {name: package for package, name in installed}
+        owners = {name: package for package, name in installed} | {"libstdc++.so.6": "libstdc++"}
         for root, prefix, sbom in (
             (tarball, tarball, "*64.cdx.json"),
             (image, image / "opt/penstock", "*.oci.cdx.json"),
@@ -88,11 +124,11 @@ class Contents(unittest.TestCase):
         tools = SOURCE / "build/artifact-tools/bin"
         if not (tools / "pip").exists():
             run(sys.executable, "-m", "venv", tools.parent)
-        run(tools / "pip", "install", "cyclonedx-python-lib[json-validation]~=11.0", "auditwheel~=6.4")
+        run(tools / "pip", "install", "cyclonedx-python-lib[json-validation]~=11.14", "auditwheel~=6.8")
         for pattern in ("*64.cdx.json", "*.oci.cdx.json", "*.relay-oci.cdx.json"):
             run(tools / "python", "-c", VALIDATE_SBOM, artifact(pattern))
         wheel = artifact("*_bin-*.whl")
-        verdict = " ".join(run(tools / "auditwheel", "show", wheel).split())
+        verdict = " ".join(run(tools / "python", "-c", AUDIT_WHEEL, "show", wheel).split())
         self.assertIn(f'is consistent with the following platform tag: "{wheel.stem.split("-")[-1]}"', verdict)
 
 

@@ -24,13 +24,13 @@ def artifact(pattern: str) -> Path:
 
 
 def debian_archive(suite: str) -> Path:
-    """A minimal Debian system with Python, cached for a week."""
+    """A minimal Debian system with what Node.js needs, cached for a week."""
     archive = SOURCE / f"build/minimal-{suite}.tar"
     if not archive.exists() or time.time() - archive.stat().st_mtime > 7 * 86_400:
         archive.parent.mkdir(exist_ok=True)
         mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()[:1]
         partial = archive.with_suffix(".partial.tar")
-        options = ["--variant=minbase", "--include=python3-venv,tzdata", "--dpkgopt=force-unsafe-io"]
+        options = ["--variant=minbase", "--include=libatomic1,tzdata", "--dpkgopt=force-unsafe-io"]
         run("mmdebstrap", *options, suite, partial, *mirror)
         partial.rename(archive)
     return archive

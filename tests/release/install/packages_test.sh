@@ -85,6 +85,12 @@ in_debian sh -c 'dpkg-statoverride --add root games 0750 /var/lib/penstock-worke
 say 'installed while no systemd runs'
 apt install sqlite3 >/dev/null # for the relay's test, which has no network
 
+for program in penstock-broker penstock-worker penstock-relay penstock; do
+  expect "/lib/$program/runtime/libstdc++.so.6" in_debian ldd "/usr/bin/$program"
+  expect 'GCC RUNTIME LIBRARY EXCEPTION' in_debian cat "/usr/share/doc/$program/copyright.libraries"
+  search_path=$(patchelf --print-rpath "$folder/usr/bin/$program")
+  [[ "$search_path" == "\$ORIGIN/../lib/$program/runtime" ]] || fail "$program looks for libraries in $search_path."
+done
 expect 'penstock penstock 700' in_debian stat --format='%U %G %a' /var/lib/penstock
 expect 'root games 750' in_debian stat --format='%U %G %a' /var/lib/penstock-worker
 in_debian dpkg-statoverride --remove /var/lib/penstock-worker
