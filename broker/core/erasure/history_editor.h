@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
+#include "absl/container/btree_map.h"
 #include "absl/status/statusor.h"
 #include "broker/core/state/core_context.h"
 
@@ -42,7 +42,7 @@ class HistoryEditor {
   struct Directory {
     size_t addresses_read = 0;
     bool searching = false;
-    absl::flat_hash_map<TaskId, HistoryAddress> addresses;
+    absl::btree_map<TaskId, HistoryAddress> addresses;
   };
 
   // Reads the block's records until one has the task.
