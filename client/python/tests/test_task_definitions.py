@@ -131,8 +131,9 @@ def test_every_type_in_the_client_api_is_exported() -> None:
         if inspect.isclass(hint) and hint.__module__.startswith("penstock"):
             assert hint.__name__ in penstock.__all__
             members = [each for name, each in vars(hint).items() if inspect.isfunction(each) and name[0] != "_"]
+            names = vars(penstock) | {each.__name__: each for each in hint.__type_params__}
             for each in [hint, *members]:
-                inner += typing.get_type_hints(each, localns=vars(penstock)).values()
+                inner += typing.get_type_hints(each, localns=names).values()
         found += [each for each in inner if each not in found]
     assert penstock.ThrottleMeter in found
 

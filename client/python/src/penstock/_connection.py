@@ -340,7 +340,7 @@ class Connection:
         with self._lock:
             self._forking = True
             was_open = bool(self._links or self._draining)
-            # Older gRPC keeps its threads if a channel is closed while it connects, as after the fork before this one.
+            # gRPC keeps its threads if a channel is closed while it connects, as after the fork before this one.
             self._fork_progress.wait_for(lambda: self._under_way == 0, self._connected_by - monotonic())
         self._close_links()
         give_up = monotonic() + _FORK_WAIT
