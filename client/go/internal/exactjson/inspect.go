@@ -2,6 +2,7 @@ package exactjson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -102,9 +103,17 @@ func (info *typeInfo) fieldFor(quoted []byte) (string, reflect.Type) {
 	}
 	for _, exact := range []bool{true, false} {
 		for i := range info.fields {
-			if f := &info.fields[i]; !f.ambiguous && (f.name == string(key) || !exact && strings.EqualFold(f.name, string(key))) {
+			f := &info.fields[i]
+			matches := f.name == string(key) || !exact && !f.exactCase && strings.EqualFold(f.name, string(key))
+			if matches && !f.ambiguous && !f.fallback {
 				return f.name, f.of
 			}
+		}
+	}
+	for _, f := range info.fields {
+		if f.fallback {
+			_, element := partsOf(f.of)
+			return f.name, cmp.Or(element, reflect.TypeFor[any]())
 		}
 	}
 	return string(key), nil

@@ -44,8 +44,8 @@ func problemf(format string, args ...any) *problem {
 // Marshal is json.Marshal for a non-nil value, but fails with the field's path where that would alter or drop data.
 func Marshal(value any) ([]byte, error) {
 	data, err := json.Marshal(value)
-	// json.Marshal writes \ufffd for invalid UTF-8.
-	c := checker{thorough: err != nil || bytes.Contains(data, []byte(`\ufffd`)) || !utf8.Valid(data)}
+	// json.Marshal writes U+FFFD for invalid UTF-8.
+	c := checker{thorough: err != nil || bytes.Contains(data, replacement) || !utf8.Valid(data)}
 	if !c.thorough && isBasic(value) {
 		return data, nil
 	}
@@ -170,8 +170,11 @@ func (c checker) checkMarshaler(value reflect.Value, info *typeInfo) *problem {
 	if value.CanAddr() {
 		value = value.Addr()
 	}
-	if _, ok := value.Interface().(json.Marshaler); ok {
+	if marshalsJSON(value.Type()) {
 		return checkText(json.Marshal(value.Interface()))
+	}
+	if appender, ok := reflect.TypeAssert[encoding.TextAppender](value); ok {
+		return checkText(appender.AppendText(nil))
 	}
 	return checkText(value.Interface().(encoding.TextMarshaler).MarshalText())
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"reflect"
 	"slices"
@@ -20,6 +21,8 @@ type field struct {
 	of        reflect.Type
 	tagged    bool
 	omitZero  bool
+	exactCase bool
+	fallback  bool // holds the members that match no other field
 	ambiguous bool // another field has an equal claim to the name, so both are dropped
 }
 
@@ -42,14 +45,24 @@ func implements[A, B any](of reflect.Type) bool {
 	return of.Implements(reflect.TypeFor[A]()) || of.Implements(reflect.TypeFor[B]())
 }
 
+func marshalsJSON(of reflect.Type) bool { return implements[json.Marshaler, jsonv2.MarshalerTo](of) }
+
+func marshals(of reflect.Type) bool {
+	return marshalsJSON(of) || implements[encoding.TextMarshaler, encoding.TextAppender](of)
+}
+
+func unmarshals(of reflect.Type) bool {
+	return implements[json.Unmarshaler, jsonv2.UnmarshalerFrom](of) || of.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
+
 func infoOf(of reflect.Type) *typeInfo {
 	if found, ok := infos.Load(of); ok {
 		return found.(*typeInfo)
 	}
 	info := &typeInfo{
-		marshals:        implements[json.Marshaler, encoding.TextMarshaler](of),
-		pointerMarshals: implements[json.Marshaler, encoding.TextMarshaler](reflect.PointerTo(of)),
-		unmarshals:      implements[json.Unmarshaler, encoding.TextUnmarshaler](reflect.PointerTo(of)),
+		marshals:        marshals(of),
+		pointerMarshals: marshals(reflect.PointerTo(of)),
+		unmarshals:      unmarshals(reflect.PointerTo(of)),
 		needsCheck:      sync.OnceValue(func() bool { return contains(of, mayLoseData) }),
 		hasAny:          sync.OnceValue(func() bool { return contains(of, isInterface) }),
 	}
@@ -57,7 +70,7 @@ func infoOf(of reflect.Type) *typeInfo {
 		info.fields = visibleFields(of)
 		info.opaque = of.NumField() > 0 && !slices.ContainsFunc(reflect.VisibleFields(of), reflect.StructField.IsExported)
 		for i := range of.NumField() {
-			f, marshals := of.Field(i), implements[json.Marshaler, encoding.TextMarshaler]
+			f := of.Field(i)
 			if f.Anonymous && f.IsExported() && (marshals(f.Type) || marshals(reflect.PointerTo(f.Type))) {
 				info.embeddedMarshalers = append(info.embeddedMarshalers, i)
 			}
@@ -131,7 +144,7 @@ func encodesOneWay(of reflect.Type) bool {
 	}
 	switch of.Kind() {
 	case reflect.Struct, reflect.Map, reflect.Slice, reflect.Array:
-		return info.opaque || !reflect.PointerTo(of).Implements(reflect.TypeFor[json.Marshaler]())
+		return info.opaque || !marshalsJSON(reflect.PointerTo(of))
 	}
 	return true
 }
@@ -164,16 +177,21 @@ func allFields(of reflect.Type, prefix []int, parents []reflect.Type) []field {
 	for i := range of.NumField() {
 		f, index := of.Field(i), append(slices.Clip(prefix), i)
 		tag, target := f.Tag.Get("json"), f.Type
-		name, options, _ := strings.Cut(tag, ",")
+		name, rest, _ := strings.Cut(tag, ",")
+		options := strings.Split(rest, ",")
+		embed := f.IsExported() && slices.Contains(options, "embed")
 		if target.Kind() == reflect.Pointer {
 			target = target.Elem()
 		}
-		switch embedded := f.Anonymous && target.Kind() == reflect.Struct; {
+		switch embedded := (f.Anonymous || embed) && target.Kind() == reflect.Struct; {
 		case tag == "-":
 		case embedded && name == "":
 			fields = append(fields, allFields(target, index, append(parents, of))...)
 		case embedded || f.IsExported():
-			fields = append(fields, field{name: cmp.Or(name, f.Name), index: index, of: f.Type, tagged: name != "", omitZero: strings.Contains(options, "omitzero")})
+			fields = append(fields, field{
+				name: cmp.Or(name, f.Name), index: index, of: f.Type, tagged: name != "", fallback: embed,
+				omitZero: slices.Contains(options, "omitzero"), exactCase: slices.Contains(options, "case:strict"),
+			})
 		}
 	}
 	return fields

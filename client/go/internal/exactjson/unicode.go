@@ -12,6 +12,8 @@ import (
 
 var errUnicode = errors.New("has invalid UTF-8 or an unpaired surrogate; send well-formed text, or decode the field as json.RawMessage")
 
+var replacement = []byte(string(utf8.RuneError))
+
 // replacesText reports whether decoding put U+FFFD in place of malformed text. Ignored and raw fields are not affected.
 func replacesText(data []byte, decoded any) bool {
 	unpaired := unpairedSurrogates(data)
@@ -25,7 +27,6 @@ func replacesText(data []byte, decoded any) bool {
 	decodeErr := json.Unmarshal(bytes.ToValidUTF8(repaired, []byte("?")), control)
 	got, gotErr := json.Marshal(decoded)
 	want, wantErr := json.Marshal(control)
-	replacement := []byte(string(utf8.RuneError))
 	return errors.Join(decodeErr, gotErr, wantErr) != nil || bytes.Count(got, replacement) > bytes.Count(want, replacement)
 }
 

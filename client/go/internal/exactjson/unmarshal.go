@@ -2,6 +2,7 @@ package exactjson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,14 +17,24 @@ func Unmarshal(data []byte, into any) error {
 	if err == nil || errors.As(err, new(*json.InvalidUnmarshalError)) || !json.Valid(data) {
 		return err
 	}
+	cause := causeOf(err)
 	path := locate("", data, "", func(document string) bool {
 		other := decodeChecked([]byte(document), newLike(into))
-		return other != nil && other.Error() == err.Error()
+		return other != nil && causeOf(other).Error() == cause.Error()
 	})
 	if path == "" {
 		return err
 	}
-	return fmt.Errorf("field %s: %w", strings.TrimPrefix(path, "."), err)
+	return fmt.Errorf("field %s: %w", strings.TrimPrefix(path, "."), cause)
+}
+
+// causeOf removes the position from an error, because array indexes change while locate narrows the document.
+func causeOf(err error) error {
+	mismatch, ok := err.(*json.UnmarshalTypeError)
+	if !ok {
+		return err
+	}
+	return cmp.Or[error](mismatch.Err, &json.UnmarshalTypeError{Value: mismatch.Value, Type: mismatch.Type, Offset: mismatch.Offset})
 }
 
 func decodeChecked(data []byte, into any) error {
