@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { after, before, test, type TestContext } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { Client, PenstockError, Raw } from '../src/index';
 import { TestBroker } from '../src/testing';
+import { after, before } from './file_hooks';
 
 let broker: TestBroker;
 let client: Client;

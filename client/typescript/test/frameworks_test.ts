@@ -4,10 +4,11 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import webpack from 'webpack';
+import { after, before } from './file_hooks';
 
 const directory = mkdtempSync(join(tmpdir(), 'penstock-frameworks-'));
 const node = (...args: string[]) => promisify(execFile)(process.execPath, args, { cwd: directory, timeout: 180_000 });

@@ -1,8 +1,9 @@
 // Lookup by unique key, and step values. The shared rules are in tests/languages/cases/lookup.yaml.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { Client, defineTask, Worker } from '../src/index';
 import { TestBroker, TestQueue } from '../src/testing';
+import { after, before } from './file_hooks';
 
 let broker: TestBroker;
 let client: Client;

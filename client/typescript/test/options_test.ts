@@ -1,8 +1,9 @@
 // No call ignores an option.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { Client } from '../src/index';
 import { TestBroker } from '../src/testing';
+import { after, before } from './file_hooks';
 
 let broker: TestBroker;
 let client: Client;

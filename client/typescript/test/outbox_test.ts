@@ -1,9 +1,10 @@
 // The rows that enqueueIn writes. tests/features/relay/libraries_test.py has the real drivers and the relay.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import pg from 'pg';
 import { Client, defineTask, Worker, Workflow, type OutboxRow, type TaskOptions, type Transaction } from '../src/index';
 import { TestBroker, TestQueue } from '../src/testing';
+import { after, before } from './file_hooks';
 
 const receipt = defineTask<{ order: number }, string>('mail', 'mail.receipt');
 const task = receipt.with({ order: 42 });

@@ -4,10 +4,11 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { TestBroker } from '../src/testing';
+import { after, before } from './file_hooks';
 
 const run = promisify(execFile);
 const root = process.cwd();

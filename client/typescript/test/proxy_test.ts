@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import { connect, createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import { after, before, describe, test, type TestContext } from 'node:test';
+import { describe, test, type TestContext } from 'node:test';
 import { Client } from '../src/index';
 import { TestBroker } from '../src/testing';
+import { after, before } from './file_hooks';
 
 let broker: TestBroker;
 before(async () => void (broker = await TestBroker.start()));

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { TestBroker } from '../src/testing';
+import { after, before } from './file_hooks';
 
 const root = process.cwd();
 const folder = join(root, 'build/readme');

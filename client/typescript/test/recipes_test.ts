@@ -4,10 +4,11 @@ import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { broker, client, makeWorker, until, useBroker } from './worker_setup';
+import { after, before } from './file_hooks';
 
 const packages = [
   'next@16.5.3',

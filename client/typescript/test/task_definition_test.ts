@@ -1,8 +1,9 @@
 // Task definitions and enqueue middleware.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { Client, defineTask, Worker } from '../src/index';
 import { TestBroker } from '../src/testing';
+import { after, before } from './file_hooks';
 
 let broker: TestBroker;
 let client: Client;

@@ -4,9 +4,10 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { Client, Worker, type ClientOptions } from '../src/index';
 import { TestBroker } from '../src/testing';
+import { after, before } from './file_hooks';
 
 const folder = mkdtempSync(join(tmpdir(), 'penstock-tls-'));
 const file = (name: string): string => join(folder, name);

@@ -1,12 +1,13 @@
 // The trace of an enqueue goes on in the handler.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { context, propagation, SpanKind, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } from '@opentelemetry/core';
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { Client, Snooze, Worker, Workflow } from '../src/index';
 import { TestBroker, waitForStep } from '../src/testing';
+import { after, before } from './file_hooks';
 
 const exporter = new InMemorySpanExporter();
 let broker: TestBroker;

@@ -1,8 +1,9 @@
 // What the tests of workers share: a broker for each file, and a worker with its own queue for each test.
-import { after, before, type TestContext } from 'node:test';
+import type { TestContext } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { Client, Worker, type WorkerOptions, type WorkflowStop } from '../src/index';
 import { TestBroker } from '../src/testing';
+import { after, before } from './file_hooks';
 
 export let broker: TestBroker;
 export let client: Client;
