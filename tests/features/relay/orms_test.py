@@ -17,23 +17,17 @@ from relay_case import RelayCase, payload_of
 
 LIBRARY = ROOT / "client/typescript"
 PACKAGES = [
-    *(f"{name}@6.19.3" for name in ("prisma", "@prisma/client", "@prisma/adapter-pg", "@prisma/adapter-mariadb")),
-    *("drizzle-orm@0.45.4", "knex@3.3.0", "kysely@0.28.21", "typeorm@1.1.4", "mysql2@3.27.0", "pg@8.23.1"),
+    *(f"{name}@7.10.1" for name in ("prisma", "@prisma/client", "@prisma/adapter-pg", "@prisma/adapter-mariadb")),
+    *("drizzle-orm@0.45.4", "knex@3.3.0", "kysely@0.29.10", "typeorm@1.1.4", "mysql2@3.27.0", "pg@8.23.1"),
 ]
 # Prisma then downloads no engines and sends no telemetry. The generated client needs no engine.
-OFFLINE = {
-    "CHECKPOINT_DISABLE": "1",
-    "PRISMA_SCHEMA_ENGINE_BINARY": "/bin/true",
-    "PRISMA_QUERY_ENGINE_LIBRARY": "/bin/true",
-}
+OFFLINE = {"CHECKPOINT_DISABLE": "1", "PRISMA_SCHEMA_ENGINE_BINARY": "/bin/true"}
 PRISMA_SCHEMA = """
 generator client {
   provider = "prisma-client-js"
-  engineType = "client"
 }
 datasource db {
   provider = "PROVIDER"
-  url = env("DATABASE_URL")
 }
 model orders {
   id Int @id

@@ -116,7 +116,7 @@ class Spring(ClientCase):
     def setUpClass(cls) -> None:
         super().setUpClass()
         cls.classpath = f"{cls.build}:{maven_classpath(CLIENTS / 'spring/pom.xml', cls.build)}"
-        options = ("-encoding", "UTF-8", "-proc:none", "-Xlint:all,-classfile,-path", "-Werror")
+        options = ("--release", "25", "-proc:none", "-Xlint:all,-classfile,-path", "-Werror")
         run("javac", *options, "-cp", cls.classpath, "-d", cls.build, CLIENTS / "spring/Main.java")
 
     def run_client(self, env: dict[str, str], ca_file: str | None) -> str:

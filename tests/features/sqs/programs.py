@@ -43,6 +43,6 @@ def build_go(source: Path, directory: Path) -> Path:
 
 def maven_classpath(pom: Path, directory: Path) -> str:
     """Downloads the dependencies of `pom`."""
-    goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
+    goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"
     run("mvn", "--quiet", "--batch-mode", "--file", pom, goal, f"-Dmdep.outputFile={directory}/classpath")
     return (directory / "classpath").read_text()

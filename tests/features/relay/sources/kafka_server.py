@@ -18,7 +18,7 @@ JAVA_FILES = Path(__file__).resolve().with_name("kafka")
 
 class Kafka(Server):
     def prepare(self, stack: ExitStack) -> list[str]:
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
+        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"
         classpath = self.directory / "classpath"
         subprocess.check_call(["mvn", "-q", "-B", "-f", JAVA_FILES / "pom.xml", goal, f"-Dmdep.outputFile={classpath}"])
         self.java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classpath.read_text()]
