@@ -14,8 +14,8 @@ const packages = [
   'next@16.5.3',
   'react@19.3.1',
   'react-dom@19.3.1',
-  '@nestjs/common@12.7.2',
-  '@nestjs/core@12.7.0',
+  '@nestjs/common@12.9.0',
+  '@nestjs/core@12.9.0',
   'reflect-metadata@0.2.2',
   'rxjs@7.8.2',
 ];
