@@ -57,10 +57,9 @@ proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql pgbouncer r
   connector_client_packages=(python3-pymysql python3-pika python3-confluent-kafka wrk)
 }
 
-# The PHP and Java clients of tests/features/sqs.
+# The PHP client of tests/features/sqs. Its Java client needs JDK 25 and Maven 3.10, which Debian 12 lacks.
+# shellcheck disable=SC2034
 sqs_client_packages=(php-cli php-symfony-amazon-sqs-messenger php-symfony-event-dispatcher)
-command -v javac >/dev/null || sqs_client_packages+=(default-jdk-headless)
-command -v mvn >/dev/null || sqs_client_packages+=(maven)
 
 # For deploy/package.
 # shellcheck disable=SC2034
