@@ -176,6 +176,8 @@ function(penstock_cold_code)
   if(PENSTOCK_UNOPTIMIZED_COLD_CODE)
     foreach(target ${ARGN})
       target_compile_options(${target} PRIVATE -Og)
+      # GCC rejects a header that was precompiled at -O2.
+      set_target_properties(${target} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
     endforeach()
   endif()
 endfunction()

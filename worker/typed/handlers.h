@@ -129,8 +129,12 @@ RawBatchHandler DecodeBatch(Handler handler, Decode decode, Finish finish) {
     auto results = (*handler)(std::span<const BatchTask<Request>>(valid));
     for (size_t i = 0, next = 0; i < tasks.size(); ++i) {
       if (!requests[i].ok()) continue;
-      outcomes[i] = results.size() == valid.size() ? finish(std::move(results[next++]))
-                                                   : WrongBatchSize(results.size(), valid.size());
+      if (results.size() != valid.size()) {
+        outcomes[i] = WrongBatchSize(results.size(), valid.size());
+        continue;
+      }
+      auto&& result = results[next++];  // a proxy, in a vector<bool>
+      outcomes[i] = finish(std::move(result));
     }
     return outcomes;
   };

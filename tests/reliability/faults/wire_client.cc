@@ -675,13 +675,16 @@ bool WireClient::RunScript() {
   };
   if (!CreateQueue("r", /*relaxed=*/true) || !CreateQueue("p", /*relaxed=*/false)) return false;
   const size_t repeatable = memory_.requests.size();
-  if (!Enqueue({{}}) || !Enqueue({{.bytes = 30'000}}) || !Enqueue({{}})) return false;
+  if (!Enqueue({{}})) return false;
+  if (!Enqueue({{.bytes = 30'000}})) return false;
+  if (!Enqueue({{}})) return false;
   if (!Enqueue({{.delay_seconds = kFar}})) return false;
   const uint64_t to_cancel = LastSerial();
   if (!Enqueue({{.delay_seconds = kFar, .unique_key = "u"}})) return false;
   if (!Enqueue({{.delay_seconds = kFar, .unique_key = "u"}})) return false;
   if (!Enqueue({{}, {.bytes = 3'000}, {.delay_seconds = kFar}, {}, {}, {.bytes = 900}})) return false;
-  if (!Enqueue({{.queue = "r"}, {.queue = "r"}}) || !Enqueue({{.queue = "r", .bytes = 2'000}})) return false;
+  if (!Enqueue({{.queue = "r"}, {.queue = "r"}})) return false;
+  if (!Enqueue({{.queue = "r", .bytes = 2'000}})) return false;
   for (int i = 0; i < 3; ++i) {
     if (!Enqueue({{.key = "k"}})) return false;
   }

@@ -317,7 +317,7 @@ TEST(ExecutorTest, WhatAHandlerEnqueuesBelongsToItsTasksTrace) {
   const auto ends = it.recorder->WaitForEnds(2);
   EXPECT_EQ(of_thread, std::string(kTrace) + ";;");
   const auto& headers = ends[0].outcome.follow_ups()->tasks[0].headers();
-  EXPECT_THAT(std::map(headers.begin(), headers.end()),
+  EXPECT_THAT((std::map<std::string, std::string>(headers.begin(), headers.end())),
               ElementsAre(Pair("traceparent", kTrace), Pair("tracestate", "vendor=1")));
   EXPECT_TRUE(ends[1].outcome.follow_ups()->tasks[0].headers().empty());
 }
