@@ -65,7 +65,8 @@ class Judge {
     const Task& task = in_.tasks[enqueue.task];
     const Event& asked = *enqueue.asked;
     if (!task.asks.empty() || task.changed() || task.shaky || asked.expire_time != kNever || asked.life > 0) return;
-    Wait wait{&enqueue, enqueue.answer->t, asked.run_time};
+    // A run time is a moment on the wall clock, so a jump can make the task due, and then it can be dropped.
+    Wait wait{&enqueue, enqueue.answer->t, in_.clock_was_wrong ? 0 : asked.run_time};
     if (in_.SurelyUntouched(task, enqueue.answer))
       wait.until = std::max(wait.until, task.leases.front().deliver->since);
     for (const Ask* ask : queue_.asks) {
