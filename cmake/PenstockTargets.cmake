@@ -3,6 +3,10 @@ include(PenstockColdCode)
 include(PenstockHeaders)
 include(PenstockUnity)
 
+# ccache does not recognize GCC behind a wrapper named c++, and then shares no precompiled header between checkouts.
+if("CCACHE_DEPEND=true" IN_LIST CMAKE_CXX_COMPILER_LAUNCHER AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  list(INSERT CMAKE_CXX_COMPILER_LAUNCHER 1 CCACHE_COMPILERTYPE=gcc)
+endif()
 # In depend mode, ccache does not make a path relative if the compiler has escaped it in the dependency file. Another checkout that
 # hits the entry would then track the files of this one, and miss its own edits.
 if(PROJECT_SOURCE_DIR MATCHES "[^A-Za-z0-9/._-]")
