@@ -5,7 +5,7 @@ penstock_library(penstock_cli
           character_width.cc cluster_choice.cc cluster_command.cc cluster_resume.cc cluster_text.cc completion.cc connection.cc console.cc context.cc
           dead_letters.cc queue_kinds.cc workflow/value_text.cc
           dead_command.cc enqueue_command.cc estimate_text.cc help.cc permissions.cc debug/http_get.cc debug/profile_command.cc
-  UNIT    key_command.cc live_terminal.cc output.cc queue_command.cc queue_dismiss.cc queue_resets.cc queue_watch.cc schedule_command.cc status_command.cc
+  UNIT    key_command.cc live_terminal.cc output.cc queue_command.cc finding_text.cc queue_resets.cc queue_watch.cc schedule_command.cc status_command.cc
           cost_option.cc
           status_screen.cc table.cc task_change_command.cc task_command.cc task_fields.cc task_filter_options.cc task_lists.cc
           task_view.cc task_wait.cc throttle_command.cc tls_command.cc top_command.cc worker_command.cc stats_command.cc yaml_output.cc

@@ -12,7 +12,6 @@ void AddTopCommand(const CommandGroup& root);
 void AddStatsCommand(const CommandGroup& root);
 void AddQueueCommands(const CommandGroup& root);
 // watch, into the group `queue`.
-void AddQueueDismissCommand(const CommandGroup& group);
 void AddQueueWatchCommand(const CommandGroup& group);
 // task and explain.
 void AddTaskCommands(const CommandGroup& root);

@@ -9,6 +9,7 @@
 #include "client/cli/commands.h"
 #include "client/cli/deletion.h"
 #include "client/cli/estimate_text.h"
+#include "client/cli/finding_text.h"
 #include "client/cli/queue_kinds.h"
 #include "client/cli/queue_resets.h"
 #include "client/cli/selection.h"
@@ -154,17 +155,14 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
   const v1::RetryPolicy& policy = settings.retry_policy();
   Facts facts(11);
   facts.Add("queue", Paint(queue.name(), Style::kBold, context.Color()));
-  const std::string flags = FlagsOf(queue);
-  facts.Add("state", flags.empty() ? "open" : Paint(flags, Style::kYellow, context.Color()));
+  const Cell notes = QueueNotes(queue);
+  facts.Add("state", notes.text.empty() ? "open" : Paint(notes.text, notes.style, context.Color()));
   for (const v1::QueuePause& pause : queue.pauses()) {
     const std::string part = PartText(pause);
     facts.Add(pause.cooled() ? "cooldown" : "paused",
               fmt::format("{} {}", part.empty() ? "the entire queue" : part, EndText(pause, context.Now())));
   }
-  for (const v1::Warning& warning : queue.warnings()) {
-    facts.Add("warning", Paint(Printable(warning.code() + ": " + warning.message()), Style::kYellow, context.Color()));
-  }
-  if (!queue.ignored_warnings().empty()) facts.Add("ignores", Printable(absl::StrJoin(queue.ignored_warnings(), ", ")));
+  AddFindingFacts(queue, context.Color(), &facts);
   facts.Add("created", RelativeAndExact(FromProto(queue.create_time()), context.Now()));
   facts.Add("tasks",
             fmt::format("{} available, {} scheduled, {} running, {} retryable{}, {} dead",
@@ -179,17 +177,8 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
                                   FormatCount(stats.enqueued_total()), FormatCount(stats.completed_total()),
                                   FormatCount(stats.cancelled_total()), FormatCount(stats.dead_total()),
                                   CountOf(stats.failed_total(), "attempt")));
-  for (const std::string& type : stats.unhandled_types()) {
-    facts.Add("unhandled", Paint(Printable(type) + ": " + UnhandledText(queue, "it"), Style::kYellow, context.Color()));
-  }
-  if (stats.stopped() > 0) {
-    facts.Add("stopped", Paint(fmt::format("{}: penstock workflow list -q {} --stopped",
-                                           CountOf(stats.stopped(), "workflow"), Printable(queue.name())),
-                               Style::kYellow, context.Color()));
-  }
   for (const v1::ReleaseStats& release : stats.releases()) {
-    facts.Add("release", Paint(Printable(release.release()) + ": " + ReleaseWork(release),
-                               release.workers() == 0 ? Style::kYellow : Style::kPlain, context.Color()));
+    facts.Add("release", Printable(release.release()) + ": " + ReleaseWork(release));
   }
   facts.Add("release", OmittedReleasesText(queue));
   AddQueueKindFacts(queue, &facts);
@@ -272,7 +261,7 @@ absl::Status ShowQueue(CommandContext& context, const std::string& name) {
 
 Row QueueRow(const v1::Queue& queue, absl::Time) {
   const v1::QueueStats& stats = queue.stats();
-  const std::string flags = FlagsOf(queue);
+  const Cell notes = QueueNotes(queue);
   return {
       {{.title = "NAME", .shrink_to = 12}, {queue.name(), Style::kBold}},
       {{.title = "AVAILABLE", .right = true}, FormatCount(stats.available())},
@@ -288,7 +277,7 @@ Row QueueRow(const v1::Queue& queue, absl::Time) {
       {{.title = "STORED", .right = true, .optional = 4, .hide_dashes = true},
        stats.stored_bytes() == 0 ? "-"
                                  : FormatSize(stats.stored_bytes()) + (stats.stored_bytes_incomplete() ? "+" : "")},
-      {{.title = "STATE"}, flags.empty() ? Cell("open") : Cell(flags, Style::kYellow)}};
+      {{.title = "STATE"}, notes.text.empty() ? Cell("open") : notes}};
 }
 
 absl::Status CreateQueue(CommandContext& context, const v1::UpdateQueueRequest& given) {
@@ -312,10 +301,6 @@ absl::Status UpdateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
     return absl::InvalidArgumentError("nothing to update; specify a setting, for example --run-timeout 5m");
   }
   ASSIGN_OR_RETURN(const v1::UpdateQueueResponse response, Call(context, &AdminStub::UpdateQueue, request));
-  for (const v1::Warning& warning : response.queue().warnings()) {
-    const bool caused = warning.code() == "uncounted-backlog" && given.queue().settings().max_waiting_bytes() != 0;
-    if (caused) context.Note(fmt::format("{} [warning {}]", Printable(warning.message()), warning.code()));
-  }
   return PrintQueue(context, response.queue());
 }
 
@@ -553,8 +538,6 @@ void AddQueueCommands(const CommandGroup& root) {
                      return fmt::format("queue {} is draining: new tasks are rejected and existing tasks still run",
                                         request.name());
                    });
-
-  AddQueueDismissCommand(group);
 
   auto [purge, purged] =
       group.Add("purge", "Delete all waiting tasks, and finished tasks on request",

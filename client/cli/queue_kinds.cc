@@ -1,7 +1,5 @@
 #include "client/cli/queue_kinds.h"
 
-#include <algorithm>
-
 #include "absl/strings/str_join.h"
 #include "client/proto_time.h"
 #include "common/units.h"
@@ -9,31 +7,17 @@
 
 namespace penstock::cli {
 
-std::string DeadLetterSummary(const v1::Queue& queue) {
-  constexpr int kNamesShown = 3;
-  const auto& sources = queue.dead_letter_sources();
-  const std::string names =
-      absl::StrJoin(sources.begin(), sources.begin() + std::min(sources.size(), kNamesShown), " or ");
-  return fmt::format("{} dead-lettered from {}{}", CountOf(queue.stats().dead_lettered(), "task"), Printable(names),
-                     sources.size() > kNamesShown ? " or other queues" : "");
-}
-
 std::string QueueKindText(const v1::Queue& queue) {
   if (queue.dead_letter_sources().empty()) return queue.has_sqs() ? "SQS" : "";
   return queue.has_sqs() ? "SQS dead-letter queue" : "dead-letter queue";
-}
-
-std::string UnhandledText(const v1::Queue& queue, const std::string& types) {
-  if (queue.has_sqs())
-    return "no SQS consumer has polled in the last minute, and no worker handles " + Printable(types);
-  return "no connected worker handles " + Printable(types);
 }
 
 void AddQueueKindFacts(const v1::Queue& queue, Facts* facts) {
   facts->Add("kind", QueueKindText(queue));
   facts->Add("sources", Printable(absl::StrJoin(queue.dead_letter_sources(), ", ")));
   if (queue.stats().dead_lettered() > 0) {
-    facts->Add("redrive", fmt::format("{}: penstock dead redrive -q {} --all", DeadLetterSummary(queue), queue.name()));
+    facts->Add("redrive", fmt::format("{} dead-lettered: penstock dead redrive -q {} --all",
+                                      CountOf(queue.stats().dead_lettered(), "task"), queue.name()));
   }
   if (!queue.has_sqs()) return;
   const v1::SqsQueue& sqs = queue.sqs();

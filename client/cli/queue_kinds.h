@@ -10,14 +10,8 @@
 
 namespace penstock::cli {
 
-// "6 tasks dead-lettered from uploads".
-std::string DeadLetterSummary(const v1::Queue& queue);
-
 // "dead-letter queue", "SQS", or "" for an ordinary queue.
 std::string QueueKindText(const v1::Queue& queue);
-
-// Says that nothing takes the queue's tasks of these types.
-std::string UnhandledText(const v1::Queue& queue, const std::string& types);
 
 // Adds the sources of a dead-letter queue, and the settings of an SQS queue.
 void AddQueueKindFacts(const v1::Queue& queue, Facts* facts);

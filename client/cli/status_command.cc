@@ -25,7 +25,7 @@ absl::StatusOr<int> ShowStatus(CommandContext& context, const v1::GetStatusReque
     // From the top of the terminal, clearing what an earlier screen left.
     return redraw ? "\x1b[H\x1b[2J" + screen : screen;
   }));
-  return IsHealthy(status) ? kExitOk : kExitFailed;
+  return status.problem_count() == 0 ? kExitOk : kExitFailed;
 }
 
 // With --watch until it is interrupted: a broker that restarts is waited for.
@@ -61,10 +61,10 @@ absl::Status ShowLimits(CommandContext& context, const v1::GetLimitsRequest& req
 }  // namespace
 
 void AddStatusCommand(const CommandGroup& root) {
-  auto [status, arguments] = root.Add("status", "Show the health of the broker, its queues and its workers",
+  auto [status, arguments] = root.Add("status", "Show problems, queues and workers; exit with 1 if there is a problem",
                                       "penstock status\n"
                                       "penstock status --watch          # refresh every 2 seconds\n"
-                                      "penstock status -o json | jq .totals",
+                                      "penstock status -o json | jq .findings",
                                       RunStatus);
   AddDuration(status, "--watch", &arguments.watch, "Refresh every 2 seconds, or at the given interval",
               absl::Milliseconds(10))
@@ -73,7 +73,7 @@ void AddStatusCommand(const CommandGroup& root) {
   arguments.request.set_max_queues(20);
   arguments.request.set_max_workers(20);
   AddField(status, &arguments.request, "--max-queues NUMBER", "max_queues",
-           "Show at most this many queues, starting with the longest-waiting", 1, 1'000)
+           "Show at most this many queues, starting with those that have problems", 1, 1'000)
       ->default_str("20");
   AddField(status, &arguments.request, "--max-workers NUMBER", "max_workers", "Show at most this many workers", 1,
            1'000)

@@ -6,10 +6,10 @@
 #include "absl/strings/str_join.h"
 #include "client/cli/cluster_text.h"
 #include "client/cli/estimate_text.h"
+#include "client/cli/finding_text.h"
 #include "client/cli/output.h"
 #include "client/cli/queue_kinds.h"
 #include "client/cli/table.h"
-#include "client/cli/workflow/releases.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -18,8 +18,8 @@
 namespace penstock::cli {
 namespace {
 
-// A worker that was not heard for this long has missed a renewal of its lease (30 s, renewed every 10 s).
-constexpr absl::Duration kQuiet = absl::Seconds(15);
+// Problems are never left out to make room for notices, but many notices would push them off the screen.
+constexpr int kNoticesShown = 10;
 
 Cell Count(uint64_t count, Style style = Style::kPlain) {
   return {FormatCount(count), count == 0 ? Style::kDim : style};
@@ -28,20 +28,13 @@ Cell RateCell(double rate) { return {FormatRate(rate), FormatRate(rate) == "0" ?
 
 Row StatusRow(const v1::Queue& queue) {
   const v1::QueueStats& stats = queue.stats();
-  const std::string flags = FlagsOf(queue);
-  Cell note(flags, Style::kYellow);
-  if (flags.empty() && stats.has_drained_in()) note = {"empty in " + EstimateText(stats.drained_in()), Style::kDim};
-  const absl::Duration late_threshold = FromProto(queue.settings().late_threshold());
-  const bool awaits_operator = queue.paused() || stats.dead_letters_unhandled();
-  if (!awaits_operator && late_threshold > absl::ZeroDuration() && FromProto(stats.oldest_age()) >= late_threshold) {
-    note = {note.text.empty() ? "late" : "late, " + note.text, Style::kYellow};
-  }
+  Cell note = QueueNotes(queue);
+  if (note.text.empty() && stats.has_drained_in()) note = {"empty in " + EstimateText(stats.drained_in()), Style::kDim};
   if (const std::string kind = QueueKindText(queue); !kind.empty()) {
     note = note.text.empty() ? Cell(kind, Style::kDim) : Cell(note.text + ", " + kind, note.style);
   }
   const std::string oldest = penstock::FormatDuration(FromProto(stats.oldest_age()));
-  return {{{.title = "NAME", .shrink_to = 12},
-           {queue.name(), stats.unhandled_types_size() > 0 ? Style::kYellow : Style::kBold}},
+  return {{{.title = "NAME", .shrink_to = 12}, {queue.name(), Style::kBold}},
           {{.title = "AVAILABLE", .right = true}, Count(stats.available())},
           {{.title = "OLDEST", .right = true}, stats.available() > 0 ? Cell(oldest) : Cell("-", Style::kDim)},
           {{.title = "RUNNING", .right = true}, Count(stats.running())},
@@ -71,9 +64,7 @@ Row StatusRow(const v1::Worker& worker) {
   return {{{.title = "NAME", .shrink_to = 12}, {worker.name(), Style::kBold}},
           {{.title = "ID"}, worker.worker_id()},
           {{.title = "SLOTS", .right = true}, fmt::format("{}/{}", worker.started() + stuck, worker.concurrency())},
-          {{.title = "LAST SEEN", .right = true},
-           {penstock::FormatDuration(silence) + " ago",
-            silence > kQuiet && !worker.pull() ? Style::kYellow : Style::kPlain}},
+          {{.title = "LAST SEEN", .right = true}, penstock::FormatDuration(silence) + " ago"},
           {{.title = "HOST:PID", .shrink_to = 10, .optional = 1},
            worker.pull() ? "-" : fmt::format("{}:{}", worker.host(), worker.pid())},
           {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
@@ -91,16 +82,16 @@ class Screen {
 
   std::string Render() {
     AddHealth();
-    AddWarnings();
+    const std::string health = CutLines(std::exchange(text_, ""), options_.columns);
+    AddFindings();
+    // Unless the screen has a fixed height, the terminal wraps long commands, so that they can be copied.
+    const std::string findings = CutLines(std::exchange(text_, ""), options_.rows > 0 ? options_.columns : 0);
     AddFacts();
     AddCluster();
-    const std::string top = std::exchange(text_, "");
-    const std::string totals = Totals();
-    FitRows(
-        static_cast<int>(std::count(top.begin(), top.end(), '\n') + std::count(totals.begin(), totals.end(), '\n')));
+    FitRows(static_cast<int>(std::ranges::count(health + findings + text_ + Totals(), '\n')));
     AddQueues();
     AddWorkers();
-    return CutLines(top + text_, options_.columns);
+    return health + findings + CutLines(text_, options_.columns);
   }
 
  private:
@@ -151,63 +142,40 @@ class Screen {
 
   void AddHealth() {
     const v1::BrokerStatus& broker = status_.broker();
-    std::string health = Painted("healthy", Style::kGreen);
-    if (HasProblems())
-      health = Painted("PROBLEMS", Style::kRed);
-    else if (!IsHealthy(status_))
-      health = Painted("degraded", Style::kYellow);
-    // An older broker does not say how long it has been up.
-    const absl::Duration uptime =
-        broker.has_uptime() ? FromProto(broker.uptime()) : options_.now - FromProto(broker.start_time());
+    const std::string health =
+        status_.problem_count() > 0 ? Painted("PROBLEMS", Style::kRed) : Painted("healthy", Style::kGreen);
     Line(fmt::format("{}  penstock-broker {} at {}, up {}", health, Painted(Printable(broker.version()), Style::kBold),
                      broker.has_cluster() ? Printable(broker.cluster().seen_by()) : options_.endpoint,
-                     penstock::FormatDuration(uptime)));
+                     penstock::FormatDuration(FromProto(broker.uptime()))));
   }
 
-  bool HasProblems() const { return status_.broker().problems_size() > 0 || status_.broker().enqueues_refused(); }
-
-  void AddWarnings() {
-    for (const std::string& problem : status_.broker().problems()) Warn(Printable(problem), Style::kRed);
-    if (status_.broker().enqueues_refused() && status_.broker().problems_size() == 0) {
-      Warn("enqueues are rejected: free disk space is below the watermark", Style::kRed);
+  // On a screen of fixed height, the findings take about a third of the rows.
+  void AddFindings() {
+    uint64_t problems = 0;
+    uint64_t notices = 0;
+    for (const v1::Finding& finding : status_.findings()) {
+      if (options_.rows > 0 && std::ranges::count(text_, '\n') > options_.rows / 3) break;
+      if (notices == kNoticesShown) break;
+      ++(finding.severity() == v1::Finding::SEVERITY_PROBLEM ? problems : notices);
+      text_ += RenderFinding(finding, options_.columns, options_.color);
     }
-    for (const std::string& notice : status_.broker().notices()) Warn(Printable(notice), Style::kYellow);
-    for (const v1::Queue* queue : queues_) {
-      if (const uint64_t suspects = queue->stats().suspects(); suspects > 0) {
-        Warn(fmt::format("queue {}: {} suspected of crashing workers; each worker runs one at a time", queue->name(),
-                         CountOf(suspects, "task")),
-             Style::kYellow);
-      }
-      if (queue->stats().dead_letters_unhandled()) {
-        Warn(fmt::format("queue {0}: {1}; see penstock dead list -q {0}", queue->name(), DeadLetterSummary(*queue)),
-             Style::kYellow);
-      }
-      for (const std::string& notice : ReleaseNotices(*queue)) Warn(notice, Style::kYellow);
-      const auto& types = queue->stats().unhandled_types();
-      if (types.empty()) continue;
-      Warn(fmt::format("queue {}: {}; its tasks wait until one does", queue->name(),
-                       UnhandledText(*queue, absl::StrJoin(types, ", "))),
-           Style::kYellow);
-    }
-    for (const v1::Worker& worker : status_.workers()) {
-      if (worker.stuck_task_ids_size() == 0) continue;
-      Warn(fmt::format("worker {}: handlers have exceeded their timeout and still occupy slots: {}",
-                       Printable(worker.name()), absl::StrJoin(worker.stuck_task_ids(), ", ")),
-           Style::kYellow);
-    }
-  }
-  void Warn(std::string_view text, Style style) {
-    Line(Painted(Wrap(fmt::format("  ! {}", text), options_.columns, 4), style));
+    std::vector<std::string> omitted;
+    if (problems < status_.problem_count()) omitted.push_back(CountOf(status_.problem_count() - problems, "problem"));
+    if (notices < status_.notice_count()) omitted.push_back(CountOf(status_.notice_count() - notices, "notice"));
+    if (omitted.empty()) return;
+    const bool sent_more = problems + notices < static_cast<uint64_t>(status_.findings_size());
+    Line(fmt::format("  not shown: {}; see {}", absl::StrJoin(omitted, " and "),
+                     sent_more ? "penstock status -o json" : "penstock queue list"));
   }
 
   void AddFacts() {
     const v1::BrokerStatus& broker = status_.broker();
-    const bool low = broker.disk_free_bytes() <= broker.disk_watermark_bytes();
     Line("");
     if (broker.disk_free_bytes() > 0 || broker.disk_watermark_bytes() > 0) {  // none: all is in memory
-      Line(fmt::format("  disk     {} free, enqueues stop below {}",
-                       Painted(FormatSize(broker.disk_free_bytes()), low ? Style::kRed : Style::kPlain),
-                       FormatSize(broker.disk_watermark_bytes())));
+      Line(fmt::format(
+          "  disk     {} free, enqueues stop below {}",
+          Painted(FormatSize(broker.disk_free_bytes()), broker.enqueues_refused() ? Style::kRed : Style::kPlain),
+          FormatSize(broker.disk_watermark_bytes())));
     }
     Line(fmt::format("  data     {} in {}", FormatSize(broker.data_bytes()),
                      broker.data_dir().empty() ? "memory" : Printable(broker.data_dir())));
@@ -218,9 +186,6 @@ class Screen {
                      penstock::FormatDuration(FromProto(broker.commit_latency_p50())),
                      penstock::FormatDuration(FromProto(broker.commit_latency_p99()))));
     if (!broker.web_url().empty()) Line("  web      " + Printable(broker.web_url()));
-    if (broker.open_circuits() > 0) {
-      Line(fmt::format("  breaker  {} open: penstock throttle list", CountOf(broker.open_circuits(), "circuit")));
-    }
     if (status_.totals().has_cache()) Line("  cache    " + CacheSummary(status_.totals().cache()));
     if (broker.throttles_waiting() > 0) {
       Line(fmt::format("  throttle tasks are waiting for {}: penstock throttle list",
@@ -312,35 +277,6 @@ class Screen {
 
 std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOptions& options) {
   return Screen(status, options).Render();
-}
-
-bool IsHealthy(const v1::GetStatusResponse& status) {
-  return status.broker().problems_size() == 0 && !status.broker().enqueues_refused() &&
-         std::all_of(status.queues().begin(), status.queues().end(), [](const v1::Queue& queue) {
-           return queue.stats().unhandled_types_size() == 0 && !queue.stats().dead_letters_unhandled() &&
-                  queue.stats().stopped() == 0;
-         });
-}
-
-std::string FlagsOf(const v1::Queue& queue) {
-  std::vector<std::string> flags;
-  if (queue.paused()) flags.push_back("paused");
-  for (const v1::QueuePause& pause : queue.pauses()) {
-    const bool whole = pause.part_case() == v1::QueuePause::PART_NOT_SET;
-    std::string flag = fmt::format("{}{}", whole ? "" : "partly ", pause.cooled() ? "in cooldown" : "paused");
-    if (std::find(flags.begin(), flags.end(), flag) == flags.end()) flags.push_back(std::move(flag));
-  }
-  if (queue.draining()) flags.push_back("draining");
-  const v1::QueueSettings& settings = queue.settings();
-  const v1::QueueStats& stats = queue.stats();
-  const uint64_t waiting = stats.available() + stats.scheduled() + stats.retryable();
-  if ((settings.max_waiting() != 0 && waiting >= settings.max_waiting()) ||
-      (settings.max_stored_bytes() != 0 && stats.stored_bytes() >= settings.max_stored_bytes()) ||
-      (settings.max_waiting_bytes() != 0 && stats.waiting_bytes() >= settings.max_waiting_bytes())) {
-    flags.push_back("full");
-  }
-  if (settings.durability() == v1::DURABILITY_RELAXED) flags.push_back("relaxed");
-  return absl::StrJoin(flags, ", ");
 }
 
 std::string CacheSummary(const v1::CacheStats& cache) {

@@ -8,8 +8,9 @@
 #include "absl/time/time.h"
 
 namespace penstock::v1 {
+class CacheStats;
 class GetStatusResponse;
-class Queue;
+class QueueStats;
 }  // namespace penstock::v1
 
 namespace penstock::cli {
@@ -27,12 +28,6 @@ struct ScreenOptions {
 };
 
 std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOptions& options);
-
-// No problems, no stopped workflow, and every waiting task has a worker that could run it.
-bool IsHealthy(const v1::GetStatusResponse& status);
-
-// "paused, relaxed": what is out of the ordinary about a queue.
-std::string FlagsOf(const v1::Queue& queue);
 
 // ", 3 blocked" for a list of counts, or empty if no task is blocked.
 std::string BlockedSuffix(const v1::QueueStats& stats);

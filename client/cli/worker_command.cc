@@ -43,10 +43,12 @@ Row WorkerRow(const v1::Worker& worker, absl::Time now) {
 }  // namespace
 
 void AddWorkerCommands(const CommandGroup& root) {
-  const CommandGroup group =
-      root.AddGroup("worker", "List and drain workers", "penstock worker list\npenstock worker drain mailer@host7");
-  group.AddList("List connected workers, and disconnected workers within their grace period", "penstock worker list",
-                "workers", &AdminStub::ListWorkers, &v1::ListWorkersResponse::workers, WorkerRow);
+  const CommandGroup group = root.AddGroup("worker", "List and drain workers",
+                                           "penstock worker list\npenstock task list --worker mailer@host7    # its "
+                                           "running tasks\npenstock worker drain mailer@host7");
+  group.AddList("List connected workers, and disconnected workers within their grace period",
+                "penstock worker list\npenstock task list --worker mailer@host7    # its running tasks", "workers",
+                &AdminStub::ListWorkers, &v1::ListWorkersResponse::workers, WorkerRow);
   group.AddForEach("drain", "Shut down workers gracefully after their running tasks finish",
                    "penstock worker drain mailer@host7\npenstock worker drain w12 w13", "WORKER",
                    "Worker ID or unique worker name", &AdminStub::DrainWorker, [](const auto& request, const auto&) {

@@ -83,28 +83,6 @@ std::string ReleaseWork(const v1::ReleaseStats& release) {
                      release.workers() == 0 ? "no worker" : CountOf(release.workers(), "worker"));
 }
 
-std::vector<std::string> ReleaseNotices(const v1::Queue& queue) {
-  constexpr int kReleasesNamed = 3;
-  std::vector<std::string> notices;
-  if (const uint64_t stopped = queue.stats().stopped(); stopped > 0) {
-    notices.push_back(
-        fmt::format("queue {0}: {1}; fix or roll back the code, and see penstock workflow list -q {0} --stopped",
-                    queue.name(), CountOf(stopped, "stopped workflow")));
-  }
-  int unserved = 0;
-  for (const v1::ReleaseStats& release : queue.stats().releases()) {
-    if (release.workers() > 0 || ++unserved > kReleasesNamed) continue;
-    notices.push_back(fmt::format(
-        "queue {0}: release {1} has {2}; start one, or use penstock workflow move -q {0} --from {1} --to RELEASE",
-        queue.name(), Printable(release.release()),
-        CountOf(release.tasks(), "unfinished workflow") + " and no worker"));
-  }
-  if (unserved > kReleasesNamed) {
-    notices.push_back(fmt::format("queue {0}: more releases have no worker; see penstock queue get {0}", queue.name()));
-  }
-  return notices;
-}
-
 std::string UnservedReleaseText(CommandContext& context, const std::string& workflow) {
   const absl::StatusOr<v1::GetTaskResponse> response = Call(context, &TaskStub::GetTask, workflow);
   if (!response.ok()) return "";  // as in LacksWorker

@@ -4,7 +4,6 @@
 // Releases and stopped workflows, as the CLI shows and moves them.
 
 #include <string>
-#include <vector>
 
 #include "absl/status/status.h"
 #include "client/cli/context.h"
@@ -17,8 +16,6 @@ class CommandGroup;
 
 // "3 unfinished workflows, no worker"
 std::string ReleaseWork(const v1::ReleaseStats& release);
-// A sentence with a remedy for the queue's stopped workflows, and one for each release without a worker.
-std::vector<std::string> ReleaseNotices(const v1::Queue& queue);
 // "; release v1 has no worker in queue q", or an empty string. It ends the result line of a move or a retry.
 std::string UnservedReleaseText(CommandContext& context, const std::string& workflow);
 // Empty unless the broker may have cut the queue's list of releases.
