@@ -1,11 +1,25 @@
 # Prometheus alert rules for Penstock. See docs/operations/monitoring.md.
 #
 # Brokers with the same cluster, namespace and job labels form one installation; cluster and namespace are optional.
-# Only a leader reports queues, schedules and lag. Those rules drop the instance label and look back 2 minutes, so
+# Only a leader reports findings, queues and lag. Those rules drop the instance label and look back 2 minutes, so
 # that a failover neither resolves an alert nor restarts its timer.
 groups:
   - name: penstock-broker
     rules:
+      # Any problem that `penstock status` reports, except those that have their own alert below.
+      - alert: PenstockProblem
+        expr: |
+          max by (cluster, namespace, job, code, kind, subject) (last_over_time(penstock_finding{
+            severity="problem",
+            code!~"failing|no-worker|dead-letters|schedule-failing|stuck-handler|source-unhealthy|source-gap|quota-exceeded",
+            code!~"disk-full|disk-slow|not-responding|access-file-invalid|backup-failed|offsite-copy|cluster|partition-unavailable"
+          }[2m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} reports {{ $labels.code }}{{ with $labels.subject }} for {{ $labels.kind }} {{ . }}{{ end }}. Run penstock status."
+          runbook_url: docs/operations/troubleshooting.md#penstock-status-reports-a-problem
+
       # Under another job name, a target counts as a broker for a day after its last successful scrape.
       - alert: PenstockBrokerDown
         expr: |
@@ -211,8 +225,9 @@ groups:
     rules:
       - alert: PenstockNoWorker
         expr: |
-          max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_unhandled_types[2m])) > 0
-          unless max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_paused{queue!="_other"}[2m])) > 0
+          max by (cluster, namespace, job, queue) (
+            label_replace(last_over_time(penstock_finding{code="no-worker", severity="problem"}[2m]), "queue", "$1", "subject", "(.*)")
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -232,7 +247,10 @@ groups:
           runbook_url: docs/operations/troubleshooting.md#the-backlog-keeps-growing
 
       - alert: PenstockDeadLetters
-        expr: max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_dead_lettered[2m])) > 0
+        expr: |
+          max by (cluster, namespace, job, queue) (
+            label_replace(last_over_time(penstock_finding{code="dead-letters"}[2m]), "queue", "$1", "subject", "(.*)")
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -248,7 +266,10 @@ groups:
           runbook_url: docs/operations/troubleshooting.md#a-queue-is-paused-or-draining
 
       - alert: PenstockCircuitOpen
-        expr: max by (cluster, namespace, job, throttle) (last_over_time(penstock_circuits_open[2m])) > 0
+        expr: |
+          max by (cluster, namespace, job, throttle) (
+            label_replace(last_over_time(penstock_finding{code="circuit-open"}[2m]), "throttle", "$1", "subject", "(.*)")
+          )
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -278,19 +299,23 @@ groups:
 
       - alert: PenstockHighFailureRate
         expr: |
-          sum by (cluster, namespace, job, queue) (rate(penstock_attempts_failed_total[5m]))
-          > sum by (cluster, namespace, job, queue) (rate(penstock_tasks_finished_total{outcome="completed"}[5m])) / 3
+          max by (cluster, namespace, job, queue) (
+            label_replace(last_over_time(penstock_finding{code="failing"}[2m]), "queue", "$1", "subject", "(.*)")
+          )
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Over 25% of the attempts in queue {{ $labels.queue }} fail."
+          summary: "Attempts in queue {{ $labels.queue }} keep failing. Run penstock status."
           runbook_url: docs/operations/troubleshooting.md#tasks-keep-failing-and-retrying
 
       - alert: PenstockDeadTasks
-        expr: max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_tasks{state="dead"}[2m])) > 0
+        expr: |
+          max by (cluster, namespace, job, queue) (
+            label_replace(last_over_time(penstock_finding{code="dead-tasks"}[2m]), "queue", "$1", "subject", "(.*)")
+          )
         labels: {severity: warning}
         annotations:
-          summary: "The dead-letter queue of {{ $labels.queue }} is not empty."
+          summary: "Tasks in queue {{ $labels.queue }} became dead in the last hour."
           runbook_url: docs/operations/troubleshooting.md#tasks-are-in-the-dead-letter-queue
 
       - alert: PenstockTaskQuarantined
@@ -316,11 +341,14 @@ groups:
           runbook_url: docs/operations/troubleshooting.md#a-schedule-is-late-or-failing
 
       - alert: PenstockScheduleFailing
-        expr: max by (cluster, namespace, job, schedule) (last_over_time(penstock_schedule_failing[2m])) > 0
+        expr: |
+          max by (cluster, namespace, job, schedule) (
+            label_replace(last_over_time(penstock_finding{code="schedule-failing"}[2m]), "schedule", "$1", "subject", "(.*)")
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Schedule {{ $labels.schedule }} cannot enqueue its task."
+          summary: "The runs of schedule {{ $labels.schedule }} fail, or cannot be enqueued."
           runbook_url: docs/operations/troubleshooting.md#a-schedule-is-late-or-failing
 
       - alert: PenstockBulkJobFailed
@@ -341,11 +369,14 @@ groups:
           runbook_url: docs/operations/troubleshooting.md#cannot-reach-the-broker-unavailable
 
       - alert: PenstockHandlerStuck
-        expr: penstock_worker_stuck_handlers > 0
+        expr: |
+          max by (cluster, namespace, job, worker) (
+            label_replace(last_over_time(penstock_finding{code="stuck-handler"}[2m]), "worker", "$1", "subject", "(.*)")
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Worker {{ $labels.instance }} has handlers that ignore their run timeout."
+          summary: "Worker {{ $labels.worker }} has handlers that ignore their run timeout."
           runbook_url: docs/operations/troubleshooting.md#a-task-hangs-or-is-stuck
 
   - name: penstock-relays
@@ -395,9 +426,12 @@ groups:
           summary: "Source {{ $labels.source }} deleted messages before they were relayed."
           runbook_url: docs/operations/troubleshooting.md#a-source-has-a-gap
 
-      # The broker reports these two, so they also fire if no relay is running or scraped. The average catches flapping.
+      # The broker reports these two, so they also fire if no relay is running or scraped.
       - alert: PenstockSourceUnhealthy
-        expr: min by (cluster, namespace, job, source, queue) (avg_over_time(penstock_source_up[2m])) < 0.75
+        expr: |
+          max by (cluster, namespace, job, source) (
+            label_replace(last_over_time(penstock_finding{code="source-unhealthy", severity="problem"}[2m]), "source", "$1", "subject", "(.*)")
+          )
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -405,7 +439,10 @@ groups:
           runbook_url: docs/operations/troubleshooting.md#a-source-is-down-blind-or-contested
 
       - alert: PenstockSourceGapUnacknowledged
-        expr: max by (cluster, namespace, job, source, queue) (last_over_time(penstock_source_gap[2m])) > 0
+        expr: |
+          max by (cluster, namespace, job, source) (
+            label_replace(last_over_time(penstock_finding{code="source-gap"}[2m]), "source", "$1", "subject", "(.*)")
+          )
         labels: {severity: critical}
         annotations:
           summary: "Source {{ $labels.source }} may have lost messages. Run penstock source get {{ $labels.source }}."

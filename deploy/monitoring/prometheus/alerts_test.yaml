@@ -26,17 +26,14 @@ tests:
       - {series: 'penstock_scrub_damaged_files{job="penstock", instance="a"}', values: 0x70}
       - {series: 'penstock_backup_failed{job="penstock", instance="a"}', values: 0x70}
       - {series: 'penstock_backup_age_seconds{job="penstock", instance="a"}', values: 172800x70}
-      - {series: 'penstock_queue_unhandled_types{job="penstock", instance="a", queue="q"}', values: 0x70}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="late", severity="notice", kind="queue", subject="q"}', values: 1x70}
       - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="a", queue="q"}', values: 300x70}
       - {series: 'penstock_queue_paused{job="penstock", instance="a", queue="q"}', values: 0x70}
       - {series: 'penstock_queue_tasks{job="penstock", instance="a", queue="q", state="dead"}', values: 0x70}
       - {series: 'penstock_queue_tasks{job="penstock", instance="a", queue="q", state="available"}', values: 9x70}
       - {series: 'penstock_tasks_refused_total{job="penstock", instance="a", queue="q"}', values: 7x70}
       - {series: 'penstock_tasks_quarantined_total{job="penstock", instance="a", queue="q"}', values: 1x70}
-      - {series: 'penstock_attempts_failed_total{job="penstock", instance="a", queue="q"}', values: 0+24x70}
-      - {series: 'penstock_tasks_finished_total{job="penstock", instance="a", queue="q", outcome="completed"}', values: 0+76x70}
       - {series: 'penstock_schedule_late_seconds{job="penstock", instance="a", schedule="s"}', values: 60x70}
-      - {series: 'penstock_schedule_failing{job="penstock", instance="a", schedule="s"}', values: 0x70}
       - {series: 'penstock_bulk_jobs_ended_total{job="penstock", instance="a", outcome="failed"}', values: 1x70}
       - {series: 'penstock_bulk_jobs_ended_total{job="penstock", instance="a", outcome="done"}', values: 0+1x70}
     promql_expr_test:
@@ -183,10 +180,6 @@ tests:
       - {series: 'penstock_cluster_corrupt{job="penstock", instance="b", broker="b"}', values: 0x30}
       - {series: 'penstock_cluster_takeovers_total{job="penstock", instance="b"}', values: 0x12 1x17}
       - {series: 'penstock_cluster_behind_seconds{job="penstock", instance="b", broker="a"}', values: _x13 60 0x16}
-      - {series: 'penstock_attempts_failed_total{job="penstock", instance="a", queue="q"}', values: 9000x11 stale}
-      - {series: 'penstock_attempts_failed_total{job="penstock", instance="b", queue="q"}', values: _x13 9000x17}
-      - {series: 'penstock_tasks_finished_total{job="penstock", instance="a", queue="q", outcome="completed"}', values: 0+1x11 stale}
-      - {series: 'penstock_tasks_finished_total{job="penstock", instance="b", queue="q", outcome="completed"}', values: _x13 12+1x17}
       - {series: 'penstock_tasks_refused_total{job="penstock", instance="a", queue="q"}', values: 5x11 stale}
       - {series: 'penstock_tasks_refused_total{job="penstock", instance="b", queue="q"}', values: _x13 0x17}
     promql_expr_test:
@@ -201,6 +194,7 @@ tests:
       - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="a", queue="dlq"}', values: 600x6}
       - {series: 'penstock_queue_dead_lettered{job="penstock", instance="a", queue="dlq"}', values: 6x6}
       - {series: 'penstock_queue_tasks{job="penstock", instance="a", queue="dlq", state="available"}', values: 6x6}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="dead-letters", severity="problem", kind="queue", subject="dlq"}', values: 1x6}
       - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="a", queue="mixed"}', values: 600x6}
       - {series: 'penstock_queue_dead_lettered{job="penstock", instance="a", queue="mixed"}', values: 6x6}
       - {series: 'penstock_queue_tasks{job="penstock", instance="a", queue="mixed", state="available"}', values: 7x6}
@@ -209,7 +203,6 @@ tests:
         eval_time: 6m
         exp_samples:
           - {labels: '{alertname="PenstockDeadLetters", queue="dlq"}', value: 1}
-          - {labels: '{alertname="PenstockDeadLetters", queue="mixed"}', value: 1}
           - {labels: '{alertname="PenstockBacklog", queue="mixed"}', value: 1}
 
   - name: queue alerts continue through a failover, and resolve afterwards
@@ -217,10 +210,10 @@ tests:
     input_series:
       - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="a", queue="q"}', values: 600x6 stale}
       - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="b", queue="q"}', values: _x8 600 600 0x5}
-      - {series: 'penstock_queue_unhandled_types{job="penstock", instance="a", queue="q"}', values: 1x6 stale}
-      - {series: 'penstock_queue_unhandled_types{job="penstock", instance="b", queue="q"}', values: _x8 1 1 0x5}
-      - {series: 'penstock_queue_tasks{job="penstock", instance="a", queue="q", state="dead"}', values: 1x6 stale}
-      - {series: 'penstock_queue_tasks{job="penstock", instance="b", queue="q", state="dead"}', values: _x8 1 1 0x5}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="no-worker", severity="problem", kind="queue", subject="q"}', values: 1x6 stale}
+      - {series: 'penstock_finding{job="penstock", instance="b", code="no-worker", severity="problem", kind="queue", subject="q"}', values: _x8 1 1 stale}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="dead-tasks", severity="notice", kind="queue", subject="q"}', values: 1x6 stale}
+      - {series: 'penstock_finding{job="penstock", instance="b", code="dead-tasks", severity="notice", kind="queue", subject="q"}', values: _x8 1 1 stale}
     promql_expr_test:
       - expr: *firing
         eval_time: 4m
@@ -238,7 +231,7 @@ tests:
           - {labels: '{alertname="PenstockDeadTasks", queue="q"}', value: 1}
           - {labels: '{alertname="PenstockBacklog", queue="q"}', value: 1}
           - {labels: '{alertname="PenstockNoWorker", queue="q"}', value: 1}
-      - {expr: *firing, eval_time: 10m, exp_samples: []}
+      - {expr: *firing, eval_time: 12m, exp_samples: []}
     alert_rule_test:
       - alertname: PenstockBacklog
         eval_time: 8m
@@ -299,7 +292,7 @@ tests:
     input_series:
       - {series: 'penstock_queue_paused{job="penstock", instance="a", queue="q"}', values: 1x60}
       - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="a", queue="q"}', values: 600x60}
-      - {series: 'penstock_queue_unhandled_types{job="penstock", instance="a", queue="q"}', values: 1x60}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="no-worker", severity="notice", kind="queue", subject="q"}', values: 1x60}
     promql_expr_test:
       - {expr: *firing, eval_time: 59m, exp_samples: []}
       - expr: *firing
@@ -312,13 +305,11 @@ tests:
     input_series:
       - {series: 'penstock_queue_paused{job="penstock", instance="a", queue="_other"}', values: 1x5}
       - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="a", queue="_other"}', values: 600x5}
-      - {series: 'penstock_queue_unhandled_types{job="penstock", instance="a", queue="_other"}', values: 1x5}
     promql_expr_test:
       - expr: *firing
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="PenstockBacklog", queue="_other"}', value: 1}
-          - {labels: '{alertname="PenstockNoWorker", queue="_other"}', value: 1}
 
   - name: single events fire, also if they create their series
     interval: 1m
@@ -354,9 +345,9 @@ tests:
   - name: a circuit that stays open across a failover
     interval: 1m
     input_series:
-      - {series: 'penstock_circuits_open{job="penstock", instance="a", throttle="crm"}', values: 1x4 stale}
-      - {series: 'penstock_circuits_open{job="penstock", instance="b", throttle="crm"}', values: _x6 1x6 0x4}
-      - {series: 'penstock_circuits_open{job="penstock", instance="a", throttle="brief"}', values: 1x3 0x12}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="circuit-open", severity="notice", kind="throttle", subject="crm"}', values: 1x4 stale}
+      - {series: 'penstock_finding{job="penstock", instance="b", code="circuit-open", severity="notice", kind="throttle", subject="crm"}', values: _x6 1x6 stale}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="circuit-open", severity="notice", kind="throttle", subject="brief"}', values: 1x3 stale}
     promql_expr_test:
       - {expr: *firing, eval_time: 9m, exp_samples: []}
       - expr: *firing
@@ -368,18 +359,18 @@ tests:
   - name: failing tasks and schedules
     interval: 1m
     input_series:
-      - {series: 'penstock_attempts_failed_total{job="penstock", instance="a", queue="q"}', values: 0+26x12}
-      - {series: 'penstock_tasks_finished_total{job="penstock", instance="a", queue="q", outcome="completed"}', values: 0+74x12}
-      - {series: 'penstock_attempts_failed_total{job="penstock", instance="a", queue="idle"}', values: 5x12}
-      - {series: 'penstock_tasks_finished_total{job="penstock", instance="a", queue="idle", outcome="completed"}', values: 0x12}
       - {series: 'penstock_schedule_late_seconds{job="penstock", instance="a", schedule="s"}', values: 61x12}
-      - {series: 'penstock_schedule_failing{job="penstock", instance="a", schedule="s"}', values: 1x12}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="schedule-failing", severity="problem", kind="schedule", subject="s"}', values: 1x12}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="failing", severity="problem", kind="queue", subject="q"}', values: 1x12}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="failing", severity="problem", kind="queue", subject="brief"}', values: 1x3 stale}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="stopped-workflows", severity="problem", kind="queue", subject="orders"}', values: 1x12}
     promql_expr_test:
       - {expr: *firing, eval_time: 4m, exp_samples: []}
       - expr: *firing
         eval_time: 12m
         exp_samples:
           - {labels: '{alertname="PenstockHighFailureRate", queue="q"}', value: 1}
+          - {labels: '{alertname="PenstockProblem", code="stopped-workflows", kind="queue", subject="orders"}', value: 1}
           - {labels: '{alertname="PenstockScheduleLate", schedule="s"}', value: 1}
           - {labels: '{alertname="PenstockScheduleFailing", schedule="s"}', value: 1}
 
@@ -410,15 +401,14 @@ tests:
       - {series: 'penstock_worker_connected{instance="stopping", job="app"}', values: 0x5}
       - {series: 'penstock_worker_draining{instance="stopping", job="app"}', values: 1x5}
       - {series: 'penstock_worker_connected{instance="healthy", job="app"}', values: 1 0 1x3}
-      - {series: 'penstock_worker_stuck_handlers{instance="healthy", job="app"}', values: 0x5}
-      - {series: 'penstock_worker_stuck_handlers{instance="stuck", job="app"}', values: 1x5}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="stuck-handler", severity="problem", kind="worker", subject="stuck"}', values: 1x5}
     promql_expr_test:
       - {expr: *firing, eval_time: 4m, exp_samples: []}
       - expr: *firing
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="PenstockWorkerDisconnected", instance="lost"}', value: 1}
-          - {labels: '{alertname="PenstockHandlerStuck", instance="stuck"}', value: 1}
+          - {labels: '{alertname="PenstockHandlerStuck", worker="stuck"}', value: 1}
 
   - name: relays
     interval: 1m
@@ -451,11 +441,11 @@ tests:
   - name: sources across a failover
     interval: 1m
     input_series:
-      - {series: 'penstock_source_up{instance="a", source="blind"}', values: 0x3 stale}
-      - {series: 'penstock_source_up{instance="b", source="blind"}', values: _x5 0x3 1x10}
-      - {series: 'penstock_source_up{instance="a", source="restarted"}', values: 1 1 0 1x15}
-      - {series: 'penstock_source_up{instance="a", source="flapping"}', values: 0 1 0 1 0 1 0 1x10}
-      - {series: 'penstock_source_gap{instance="a", source="trimmed"}', values: 1x90 0x9}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="source-unhealthy", severity="problem", kind="source", subject="blind"}', values: 1x3 stale}
+      - {series: 'penstock_finding{job="penstock", instance="b", code="source-unhealthy", severity="problem", kind="source", subject="blind"}', values: _x5 1x3 stale}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="source-unhealthy", severity="problem", kind="source", subject="restarted"}', values: _ _ 1 stale}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="source-unhealthy", severity="problem", kind="source", subject="flapping"}', values: 1 stale 1 stale 1 stale 1 stale}
+      - {series: 'penstock_finding{job="penstock", instance="a", code="source-gap", severity="problem", kind="source", subject="trimmed"}', values: 1x90 stale}
     promql_expr_test:
       - expr: count by (alertname, source) (ALERTS{alertstate="firing"})
         eval_time: 6m

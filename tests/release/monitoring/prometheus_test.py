@@ -15,11 +15,10 @@ from prometheus_api import Prometheus
 # These depend on the speed of the test machine.
 LOAD_ALERTS = {"PenstockCommitsSlow", "PenstockMetricsIncomplete", "PenstockReplicationLag"}
 CLUSTER_PANELS = {"Partitions led", "Cluster problems", "Replication lag", "etcd latency (p99)"}
-# These need TLS, an access file, a finished scrub or a rejected connection.
+# These need a finding, TLS, an access file, a finished scrub or a rejected connection.
 CONDITIONAL_METRICS = {
     "penstock_backup_offsite_stale",
-    "penstock_source_up",
-    "penstock_source_gap",
+    "penstock_finding",
     "penstock_tls_certificate_left_seconds",
     "penstock_access_file_valid",
     "penstock_access_issuer_up",
@@ -56,8 +55,9 @@ class Scraping(InstallationCase):
             self.prometheus.await_data("penstock_worker_handler_seconds_count")
 
     def await_panels(self, panels: dict[str, list[str]]) -> None:
-        for expressions in panels.values():
-            for expression in expressions:
+        # A healthy broker has no findings.
+        for title in panels.keys() - {"Findings"}:
+            for expression in panels[title]:
                 self.prometheus.await_data(expression)
 
     def await_alerts(self, *names: str) -> None:
@@ -79,15 +79,16 @@ class Scraping(InstallationCase):
         self.await_panels({title: panels[title] for title in panels.keys() - CLUSTER_PANELS})
         self.await_no_alerts()
 
-        for _ in range(2):
+        for _ in range(10):
             self.penstock("enqueue", "mail", "fail", "x", "--max-attempts=1")
         self.penstock("enqueue", "orphan", "succeed", "x")
         self.await_alerts("DeadTasks", "HighFailureRate", "NoWorker")
-        self.prometheus.await_values(panels["Dead tasks"][0], 2)
+        self.prometheus.await_values(panels["Dead tasks"][0], 10)
+        self.prometheus.await_data(panels["Findings"][0])
         self.prometheus.await_values(queries(self.prometheus, queue="orphan")["Dead tasks"][0], 0)
         self.penstock("queue", "pause", "orphan")
         self.await_alerts("QueuePaused")
-        until("the pause silences NoWorker", lambda: "PenstockNoWorker" not in self.prometheus.active_alerts())
+        self.prometheus.await_values('penstock_finding{code="no-worker", severity="notice", subject="orphan"}', 1)
         self.cluster.end("a")
         self.await_alerts("BrokerDown", "WorkerDisconnected")
 
