@@ -1,4 +1,4 @@
-"""Schedules and warnings of a real broker."""
+"""Schedules of a real broker."""
 
 from typing import Any
 
@@ -16,8 +16,3 @@ class AdminCase(TaskCase):
     def schedule(self, name: str, **fields: Any) -> None:
         defaults = {"name": name, "times": {"interval": f"{HOUR}s"}, "task": child()}
         self.call("CreateSchedule", schedule=defaults | fields)
-
-    def warned(self, code: str, queue: str = "q") -> list[str]:
-        """Returns the subjects of the queue's warnings with this code."""
-        warnings = self.call("GetQueue", name=queue)["queue"].get("warnings", [])
-        return [warning.get("subject", "") for warning in warnings if warning["code"] == code]

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Warnings about the settings of queues."""
+"""Findings about the settings of queues."""
 
 from admin_case import AdminCase
 from harness.cli import CliCase
@@ -11,9 +11,9 @@ class Queues(AdminCase, CliCase):
     def test_a_byte_limit_that_cannot_count_the_backlog(self) -> None:
         for _ in range(10):
             self.b.grpc("EnqueueMany", {"tasks": [child(queue=self.queue)] * 1000})
-        for limit, expected in (("1GiB", []), ("0", []), ("1GiB", [""]), ("0", [])):
+        for limit, expected in (("1GiB", False), ("0", False), ("1GiB", True), ("0", False)):
             self.cli("queue", "update", self.queue, "--max-waiting-bytes", limit)
-            self.assertEqual(self.warned("uncounted-backlog", self.queue), expected)
+            self.assertEqual("uncounted-backlog" in self.findings(self.queue), expected)
             self.b.enqueue(self.queue)
 
 

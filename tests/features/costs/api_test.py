@@ -180,16 +180,16 @@ class Limits(CostCase):
         self.running(1).complete()
         large = self.start(costing(BURST, "large"))
         small = [self.start(costing(10)) for _ in range(2)]
-        for warnings in [], ["unused-capacity"]:
+        for reported in False, True:
             with self.session("large") as worker:
                 worker.say({"credit": 1})
                 until(lambda: "a task ahead of it needs 10000" in str(self.call("ExplainTask", taskId=small[1])))
             until(lambda: "no connected worker" in str(self.call("ExplainTask", taskId=large)))
             self.assertEqual(self.poll("c"), [])
             self.b.advance(15)
-            self.assertEqual((len(self.poll("c")), self.warnings()), (1, warnings))
+            self.assertEqual((len(self.poll("c")), "unused-capacity" in self.findings()), (1, reported))
 
-    def test_a_large_task_outlasts_a_busy_worker_with_a_warning(self) -> None:
+    def test_a_large_task_outlasts_a_busy_worker_with_a_notice(self) -> None:
         self.session("large")  # without credit
         self.call("UpdateThrottle", name="llm", noRate=True, maxRunning=8)
         run = self.running(1)
@@ -202,7 +202,7 @@ class Limits(CostCase):
                 self.b.advance(16)
             small = self.poll("c")
             if self.poll("large"):
-                self.assertEqual(self.warnings(), ["unused-capacity"])
+                self.assertIn("unused-capacity", self.findings())
                 return
             self.call("Finish", queue="q", outcomes=[lease_of(small[0]) | {"completed": {}}])
         self.fail("the large task never started")
@@ -257,7 +257,7 @@ class Limits(CostCase):
         run.complete()
         self.start(child())
         self.take("c")
-        self.assertEqual((self.used(), self.warnings()), (1400, []))
+        self.assertEqual(self.used(), 1400)
 
     def test_a_task_that_can_never_fit_is_rejected(self) -> None:
         large, small = costing(BURST + 1, queue="q"), costing(BURST, queue="q")

@@ -69,10 +69,12 @@ class State(DeadLetterCase, CliCase):
             self.assertNotIn("warning", self.cli("bulk", "rerun", "--queue", "q", "--yes", *selection)[1])
             self.assertEqual(self.drain(), list(range(8)))
 
-    def test_an_unusable_target_warns(self) -> None:
+    def test_an_unusable_target_is_reported_until_it_is_fixed(self) -> None:
         self.call("DrainQueue", name="dlq")
         self.assertEqual(self.place(self.fail_task()), ("q", "dead"))
-        self.assertEqual(self.warnings(), ["unusable-dead-letter-queue"])
+        self.assertIn("unusable-dead-letter-queue", self.findings())
+        self.call("ResumeQueue", name="dlq")
+        self.assertNotIn("unusable-dead-letter-queue", self.findings())
 
 
 if __name__ == "__main__":

@@ -86,10 +86,9 @@ class Replays(ReaderCase):
 
     def check(self, queue: str, task: str) -> None:
         count = 0 if queue == "equal" else 1
-        self.assertEqual(self.warnings(queue), ["changed-output-replay"] * count)
         self.assertEqual(str(self.call("ListTaskLogLines", taskId=task)).count("may lack or repeat items"), count)
 
-    def test_a_changed_replay_raises_one_warning(self) -> None:
+    def test_a_changed_replay_is_logged_once(self) -> None:
         large = "x" * 70_000
         for queue, first, last in [
             ("equal", [[large, "a"], ["b"]], [[large, "a"], ["b"], ["c"]]),
@@ -103,7 +102,7 @@ class Replays(ReaderCase):
                 task = self.start({"type": "h"}, queue=queue)
                 for groups in first, [first[0][:1]], first:
                     self.fail_after(self.take("h", queue), *groups)
-                self.assertEqual(self.warnings(queue), [])
+                self.assertNotIn("may lack or repeat items", str(self.call("ListTaskLogLines", taskId=task)))
                 run = self.take("h", queue)
                 self.send(run, *last)
                 run.complete()

@@ -32,7 +32,7 @@ class StoredBytes(QuotaCase):
         for queue in ("q", "q-new", "q-longer", "q-raised", "apart"):
             self.assertIn("retry later", self.rejects(LARGE, queue))
         self.assertIn("smaller batch", self.over("EnqueueMany", tasks=[LARGE | {"queue": "q"}] * 3))
-        self.assertEqual(self.warnings(), ["quota-exceeded"])
+        self.assertIn("quota-exceeded", [finding["code"] for finding in self.call("GetStatus")["findings"]])
         self.assertEqual(int(self.quota()["storedBytes"]), self.count("storedBytes") + self.count("storedBytes", "q1"))
         self.b.enqueue("billing", "billing", **LARGE)
         self.assertEqual(self.b.web("ListQuotas", token="billing"), {})

@@ -26,7 +26,6 @@ class Headers(CacheCase, CliCase):
             self.assertEqual(self.result(hit["taskId"]), headers)
             cached = self.call("GetCachedResult", queue="q", key=hit["cache"]["key"])["cached"]
             self.assertEqual(cached["taskId"], hit["taskId"])
-        self.assertEqual(self.warnings(), [])
 
     def test_tracing_and_bookkeeping_are_ignored(self) -> None:
         self.fill(cache=DEFAULT)
@@ -44,7 +43,6 @@ class Headers(CacheCase, CliCase):
             self.fill(cache=by_tenant, headers=BOB)
             self.fill(cache=by_none, headers=ANN)
             self.look("hit", cache=by_none, headers=BOB)
-        self.assertEqual(self.warnings(), [])
         for names in [""], ["*"], ["a, b"], ["a"] * 65:
             self.refused("invalid_argument", self.start, child(cache=DEFAULT | {"vary": {"headers": names}}))
 

@@ -77,7 +77,7 @@ class Limit(UsageCase):
         self.assert_full("UpdateTask", taskId=elsewhere, spec={"queue": "q"}, updateMask="queue")
         self.assert_full("UpdateTask", taskId=waiting, spec={"payloadText": VALUE[:1000]}, updateMask="payload")
         self.assertEqual(self.count("available", "other"), 1)
-        self.assertEqual(self.warnings(), ["stored-bytes-limit"])
+        self.assertIn("queue-full", self.findings())
         self.assertEqual(scrape(self.b).values("queue_max_stored_bytes"), [UNIT])
 
         self.assertEqual(self.start(child("w"), uniqueKey={"key": "k"}), waiting)
@@ -96,7 +96,7 @@ class Limit(UsageCase):
         self.configure("failed", maxStoredBytes=1)
         self.configure("q", deadLetterQueue="failed", retryPolicy={"maxAttempts": 1})
         self.assertEqual(self.state(self.handler().end(FAILED)), "dead")
-        self.assertEqual(self.warnings(), ["unusable-dead-letter-queue"])
+        self.assertIn("unusable-dead-letter-queue", self.findings())
 
     def test_the_broker_option_applies_to_existing_queues_without_a_setting(self) -> None:
         self.on_disk()
@@ -107,7 +107,7 @@ class Limit(UsageCase):
         for queue in "q", "new":
             self.assert_full("Enqueue", task=LARGE | {"queue": queue})
         self.update(maxStoredBytes=3 * UNIT)
-        self.assertEqual(self.warnings(), [])
+        self.assertNotIn("queue-full", self.findings())
         self.start(LARGE)
         self.assertEqual(self.update(maxStoredBytes=0)["maxStoredBytes"], "65536")
 

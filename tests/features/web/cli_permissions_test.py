@@ -153,7 +153,6 @@ queue get mail
 queue watch mail --timeout 500ms
 queue update mail --max-attempts 3
 queue pause mail
-queue dismiss mail changed-output-replay
 queue drain mail
 queue resume mail
 queue purge mail --yes

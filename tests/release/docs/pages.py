@@ -175,7 +175,7 @@ def run_steps(title: str, steps: list[Step], source: pathlib.Path, bin_folder: p
         if problem := run_shell(re.sub(rf"(?<=:)({'|'.join(PORTS)})\b", lambda port: ports[port[0]], script), work, installs):
             return [f"{title} {problem}"]
         logs = "\n".join(path.read_text(errors="replace") for path in (folder / "log", *work.glob("*.log")))
-        if warnings := re.findall(r"^.*(?:\[warning [\w-]+\]|queue warning code=).*", logs, re.M):
+        if warnings := re.findall(r"^.*\[warning [\w-]+\].*", logs, re.M):
             return [f"{title} causes a warning: {warning}" for warning in warnings]
         printed = {number: (folder / f"{number}.out").read_text(errors="replace") for number, step in enumerate(steps) if step.shown}
     return [f"{title}:\n{steps[number].typed}-- prints:\n{text}\n-- and the page shows:\n{steps[number].shown}"

@@ -154,8 +154,8 @@ class TaskCase(Case):
     def count(self, counter: str, queue: str = "q") -> int:
         return int(self.call("GetQueue", name=queue)["queue"].get("stats", {}).get(counter, 0))
 
-    def warnings(self, queue: str = "q") -> list[str]:
-        return [warning["code"] for warning in self.call("GetQueue", name=queue)["queue"].get("warnings", [])]
+    def findings(self, queue: str = "q") -> list[str]:
+        return [finding["code"] for finding in self.call("GetQueue", name=queue)["queue"].get("findings", [])]
 
     def reasons(self, task: str) -> list[str]:
         return [reason["code"] for reason in self.call("ExplainTask", taskId=task)["reasons"]]
