@@ -3,7 +3,7 @@ penstock_library(penstock_cli
   SOURCES bench/consumers.cc bench/histogram.cc bench/interrupt.cc bench/producer.cc enqueue_lines.cc json_payload.cc
   COLD    access_command.cc token_command.cc app.cc arguments.cc audit_command.cc backup_command.cc storage_command.cc bench/bench_command.cc bulk_command.cc bulk_run.cc selection.cc
           character_width.cc cluster_choice.cc cluster_command.cc cluster_resume.cc cluster_text.cc completion.cc connection.cc console.cc context.cc
-          dead_letters.cc queue_kinds.cc workflow/value_text.cc
+          dead_letters.cc queue_kinds.cc workflow/value_text.cc field_errors.cc
           dead_command.cc enqueue_command.cc estimate_text.cc help.cc permissions.cc debug/http_get.cc debug/profile_command.cc
   UNIT    key_command.cc live_terminal.cc output.cc queue_command.cc finding_text.cc queue_resets.cc queue_watch.cc schedule_command.cc status_command.cc
           cost_option.cc

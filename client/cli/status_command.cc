@@ -25,7 +25,7 @@ absl::StatusOr<int> ShowStatus(CommandContext& context, const v1::GetStatusReque
     // From the top of the terminal, clearing what an earlier screen left.
     return redraw ? "\x1b[H\x1b[2J" + screen : screen;
   }));
-  return status.problem_count() == 0 ? kExitOk : kExitFailed;
+  return HasProblems(status) ? kExitFailed : kExitOk;
 }
 
 // With --watch until it is interrupted: a broker that restarts is waited for.

@@ -143,7 +143,7 @@ class Screen {
   void AddHealth() {
     const v1::BrokerStatus& broker = status_.broker();
     const std::string health =
-        status_.problem_count() > 0 ? Painted("PROBLEMS", Style::kRed) : Painted("healthy", Style::kGreen);
+        HasProblems(status_) ? Painted("PROBLEMS", Style::kRed) : Painted("healthy", Style::kGreen);
     Line(fmt::format("{}  penstock-broker {} at {}, up {}", health, Painted(Printable(broker.version()), Style::kBold),
                      broker.has_cluster() ? Printable(broker.cluster().seen_by()) : options_.endpoint,
                      penstock::FormatDuration(FromProto(broker.uptime()))));
@@ -151,6 +151,9 @@ class Screen {
 
   // On a screen of fixed height, the findings take about a third of the rows.
   void AddFindings() {
+    if (status_.findings().empty()) {  // see HasProblems
+      for (const std::string& line : status_.broker().problems()) Line(Painted("  ! " + Printable(line), Style::kRed));
+    }
     uint64_t problems = 0;
     uint64_t notices = 0;
     for (const v1::Finding& finding : status_.findings()) {
@@ -277,6 +280,11 @@ class Screen {
 
 std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOptions& options) {
   return Screen(status, options).Render();
+}
+
+// `status` must also work during an upgrade, when the previous release's broker reports its problems only as lines.
+bool HasProblems(const v1::GetStatusResponse& status) {
+  return status.problem_count() > 0 || !status.broker().problems().empty();
 }
 
 std::string CacheSummary(const v1::CacheStats& cache) {

@@ -29,6 +29,9 @@ struct ScreenOptions {
 
 std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOptions& options);
 
+// Whether the broker reports a problem.
+bool HasProblems(const v1::GetStatusResponse& status);
+
 // ", 3 blocked" for a list of counts, or empty if no task is blocked.
 std::string BlockedSuffix(const v1::QueueStats& stats);
 

@@ -59,11 +59,30 @@ TEST_F(CommandsTest, StatusOfAnEmptyBrokerTeaches) {
   ExpectGolden("status_empty.txt", ran.out);
 }
 
+v1::Finding& AddFinding(v1::GetStatusResponse& status, v1::Finding::Severity severity, const std::string& code) {
+  const bool is_problem = severity == v1::Finding::SEVERITY_PROBLEM;
+  status.set_problem_count(status.problem_count() + (is_problem ? 1 : 0));
+  status.set_notice_count(status.notice_count() + (is_problem ? 0 : 1));
+  v1::Finding& finding = *status.add_findings();
+  finding.set_code(code);
+  finding.set_severity(severity);
+  finding.set_kind(v1::Finding::KIND_BROKER);
+  finding.set_cause("the cause of " + code);
+  return finding;
+}
+
 TEST_F(CommandsTest, StatusSaysWhatIsWrongAndExitsWith1) {
-  broker.status.mutable_broker()->add_problems("the storage rejects writes; see the broker's log");
+  AddFinding(broker.status, v1::Finding::SEVERITY_PROBLEM, "disk-full").set_command("penstock queue list");
+  v1::Finding& failing = AddFinding(broker.status, v1::Finding::SEVERITY_PROBLEM, "failing");
+  failing.set_kind(v1::Finding::KIND_QUEUE);
+  failing.set_subject("reports");
+  failing.set_type("report.render");
+  failing.set_cause("24 of 24 attempts failed; last error: \x1b[2Jboom");
+  failing.set_command("penstock task list -q reports --state retryable");
+  *broker.status.mutable_queues(1)->add_findings() = failing;
+  AddFinding(broker.status, v1::Finding::SEVERITY_NOTICE, "clock-changed");
   broker.status.mutable_broker()->set_enqueues_refused(true);
   broker.status.mutable_broker()->set_disk_free_bytes(1 << 30);
-  broker.status.mutable_queues(1)->mutable_stats()->add_unhandled_types("report.render");
   broker.status.mutable_workers(0)->add_stuck_task_ids(kRunning);
   broker.status.mutable_workers(0)->set_connected(false);
   broker.status.mutable_workers(0)->mutable_silence()->set_seconds(40);
@@ -77,7 +96,6 @@ TEST_F(CommandsTest, StatusSaysWhatHoldsTasksBack) {
   broker.status.mutable_broker()->set_throttles_waiting(2);
   broker.status.mutable_broker()->set_cooled_waiting(1);
   broker.status.mutable_broker()->set_bulk_jobs_running(3);
-  broker.status.mutable_queues(0)->mutable_settings()->set_max_waiting(1'214);
   const Ran ran = Run({"status"});
   EXPECT_EQ(ran.code, 0);
   EXPECT_THAT(
@@ -85,14 +103,27 @@ TEST_F(CommandsTest, StatusSaysWhatHoldsTasksBack) {
       HasSubstr(
           "  throttle tasks are waiting for 2 throttles: penstock throttle list\n  cooldown 1 queue, type, group or "
           "key with waiting tasks, paused at a handler's request\n  bulk     3 jobs running: penstock bulk list\n"));
-  EXPECT_THAT(ran.out, HasSubstr("  paused, full\n"));
 }
 
-TEST_F(CommandsTest, StatusWithATypeThatNobodyHandlesIsDegraded) {
-  broker.status.mutable_queues(0)->mutable_stats()->add_unhandled_types("mail.render");
+TEST_F(CommandsTest, StatusStaysHealthyWithNoticesAndCountsThoseItOmits) {
+  for (int i = 0; i < 12; ++i) AddFinding(broker.status, v1::Finding::SEVERITY_NOTICE, "paused");
+  const Ran ran = Run({"status"});
+  EXPECT_EQ(ran.code, 0);
+  EXPECT_THAT(ran.out, AllOf(StartsWith("healthy "), HasSubstr("not shown: 2 notices; see penstock status -o json\n")));
+}
+
+TEST_F(CommandsTest, StatusNeverCutsACommand) {
+  const std::string command = "penstock queue get " + std::string(200, 'q');
+  AddFinding(broker.status, v1::Finding::SEVERITY_PROBLEM, "failing").set_command(command);
+  is_terminal = true;
+  EXPECT_THAT(Run({"status"}).out, HasSubstr(command + "\n"));
+}
+
+TEST_F(CommandsTest, StatusShowsTheProblemsOfThePreviousRelease) {
+  broker.status.mutable_broker()->add_problems("broker b is down");
   const Ran ran = Run({"status"});
   EXPECT_EQ(ran.code, 1);
-  EXPECT_THAT(ran.out, StartsWith("degraded  penstock-broker 0.1.0"));
+  EXPECT_THAT(ran.out, AllOf(StartsWith("PROBLEMS "), HasSubstr("  ! broker b is down\n")));
 }
 
 TEST_F(CommandsTest, StatusAsJson) { ExpectGolden("status.json", Run({"status", "-o", "json"}).out); }
