@@ -90,6 +90,7 @@ bothWays(
   async (broker, tab, act) => {
     const id = await broker.enqueue({ queue: 'a', type: 'fail', delay: '9000s', keepInput: true });
     await tab.open(`tasks/${id}`);
+    await broker.paste('penstock queue create b');
     await act('Edit', { fill: { Priority: '0', Queue: 'b' }, says: '1 task' });
     const changed = await broker.task(id);
     assert.deepEqual([changed.priority, changed.spec!.queue], [0, 'b']);
