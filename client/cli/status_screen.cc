@@ -68,8 +68,7 @@ Row StatusRow(const v1::Worker& worker) {
           {{.title = "HOST:PID", .shrink_to = 10, .optional = 1},
            worker.pull() ? "-" : fmt::format("{}:{}", worker.host(), worker.pid())},
           {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
-          {{.title = "TYPES", .shrink_to = 10},
-           worker.pull() && worker.types().empty() ? "*" : absl::StrJoin(worker.types(), ",")},
+          {{.title = "TYPES", .shrink_to = 10}, WorkerTypesText(worker)},
           {{.title = "NOTES"}, {absl::StrJoin(notes, ", "), style}}};
 }
 
@@ -285,6 +284,11 @@ std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOption
 // `status` must also work during an upgrade, when the previous release's broker reports its problems only as lines.
 bool HasProblems(const v1::GetStatusResponse& status) {
   return status.problem_count() > 0 || !status.broker().problems().empty();
+}
+
+std::string WorkerTypesText(const v1::Worker& worker) {
+  if (worker.withheld()) return "(withheld)";
+  return worker.pull() && worker.types().empty() ? "*" : absl::StrJoin(worker.types(), ",");
 }
 
 std::string CacheSummary(const v1::CacheStats& cache) {

@@ -11,6 +11,7 @@ namespace penstock::v1 {
 class CacheStats;
 class GetStatusResponse;
 class QueueStats;
+class Worker;
 }  // namespace penstock::v1
 
 namespace penstock::cli {
@@ -34,6 +35,9 @@ bool HasProblems(const v1::GetStatusResponse& status);
 
 // ", 3 blocked" for a list of counts, or empty if no task is blocked.
 std::string BlockedSuffix(const v1::QueueStats& stats);
+
+// The types that a worker handles.
+std::string WorkerTypesText(const v1::Worker& worker);
 
 // The counts of a result cache, on one line.
 std::string CacheSummary(const v1::CacheStats& cache);

@@ -3,6 +3,7 @@
 #include "absl/strings/str_join.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/status_screen.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -34,8 +35,7 @@ Row WorkerRow(const v1::Worker& worker, absl::Time now) {
       {{.title = "HOST:PID", .shrink_to = 10, .optional = 1},
        worker.pull() ? "-" : fmt::format("{}:{}", worker.host(), worker.pid())},
       {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
-      {{.title = "TYPES", .shrink_to = 10},
-       worker.pull() && worker.types().empty() ? "*" : absl::StrJoin(worker.types(), ",")},
+      {{.title = "TYPES", .shrink_to = 10}, WorkerTypesText(worker)},
       {{.title = "LABELS", .shrink_to = 10, .optional = 1}, absl::StrJoin(labels, ",", absl::PairFormatter("="))},
       {{.title = "VERSION", .optional = 1}, worker.version()}};
 }

@@ -7,7 +7,6 @@ import { checkPayload } from '../src/actions/payload';
 import type { Task } from '../src/gen/api';
 import { groupDead } from '../src/rules/dead_groups';
 import { allows, fits } from '../src/rules/rights';
-import { troublesOf } from '../src/rules/troubles';
 import { parseAnsi, stripAnsi } from '../src/text/ansi';
 import { command, quote } from '../src/text/command';
 import { indentJson, textOf } from '../src/text/content';
@@ -144,23 +143,6 @@ test('errors that consist only of quoted text are not merged', () => {
     groups.map(({ message }) => message),
     messages,
   );
-});
-
-test('a queue that is late, full or failing has troubles, and one that works has none', () => {
-  assert.deepEqual(troublesOf({ stats: { available: '9', oldestAge: '59s', retryable: '50', finishRate: 1 } }), []);
-  assert.equal(troublesOf({ stats: { retryable: '50' } })[0]?.kind, 'failing');
-  assert.equal(troublesOf({ stats: { suspects: '2' } })[0]?.text, '2 tasks suspected of crashing workers');
-  const troubles = troublesOf({ settings: { maxWaiting: '9' }, stats: { available: '9', oldestAge: '61s' } });
-  assert.deepEqual(
-    troubles.map(({ kind }) => kind),
-    ['full', 'late'],
-  );
-});
-
-test('each queue has its own late threshold', () => {
-  const issues = (lateThreshold: string) =>
-    troublesOf({ settings: { lateThreshold }, stats: { oldestAge: '600s' } }).length;
-  assert.deepEqual(['600s', '601s', '0s'].map(issues), [1, 0, 0]);
 });
 
 test('terminal colors are kept and other escape sequences are dropped', () => {

@@ -1,109 +1,15 @@
-import { num, seconds, waitingOf } from '../api/values';
-import type { BrokerStatus, Cluster, Queue } from '../gen/api';
+import { seconds, waitingOf } from '../api/values';
+import { Verdict } from '../findings/verdict';
+import type { BrokerStatus, Cluster } from '../gen/api';
 import { Card, Facts, Heading } from '../parts/bits';
 import { ClusterHealth } from '../parts/cluster_health';
 import { Charts, Counts } from '../parts/figures';
 import { NoQueues, QueueTable } from '../parts/queue_table';
-import { Ago } from '../parts/time';
-import { troublesOf, workerTrouble, type Level } from '../rules/troubles';
-import { href, queueHref } from '../state/route';
-import { status, type Status } from '../state/status';
-import { count, duration, sentence, size, some } from '../text/format';
+import { href } from '../state/route';
+import type { Status } from '../state/status';
+import { count, duration, size, some } from '../text/format';
 
-interface Finding {
-  level: Level;
-  subject: string;
-  href?: string;
-  text: string;
-}
-
-const findingsShown = 10;
 const queuesShown = 8;
-
-function queueFinding(queue: Queue): Finding[] {
-  const troubles = troublesOf(queue);
-  const [worst] = troubles;
-  if (!worst) return [];
-  const { name = '' } = queue;
-  const address = worst.kind === 'dead' ? href('dead', '', { queue: name }) : queueHref(name);
-  const told = troubles.slice(0, 4).map(({ text }) => sentence(text));
-  if (troubles.length > told.length) told.push(`And ${count(troubles.length - told.length)} more.`);
-  return [{ level: worst.level, subject: name, href: address, text: told.join(' ') }];
-}
-
-function circuitFinding({ openCircuits }: BrokerStatus): Finding[] {
-  if (!openCircuits) return [];
-  const text = `${some(num(openCircuits), 'circuit')} opened after repeated failures.`;
-  return [{ level: 'warn', subject: 'Circuit breakers', href: href('throttles'), text }];
-}
-
-function brokerFinding(level: Level, line: string): Finding {
-  const [, queue, message] = /^(?:partition \d+: )?queue (\S+): (.*) \[warning \S+\]$/s.exec(line) ?? [];
-  if (queue && message) return { level, subject: queue, href: queueHref(queue), text: sentence(message) };
-  const text = sentence(line);
-  if (/^(partition 0: )?source /.test(line)) return { level, subject: 'Sources', href: href('sources'), text };
-  return { level, subject: 'Broker', text };
-}
-
-function findingsOf({ broker, queues, workers }: Status): Finding[] {
-  const findings = [
-    ...(broker.problems ?? []).map((line) => brokerFinding('bad', line)),
-    ...circuitFinding(broker),
-    ...queues.toSorted((a, b) => seconds(b.stats?.oldestAge) - seconds(a.stats?.oldestAge)).flatMap(queueFinding),
-    ...workers.flatMap((worker): Finding[] => {
-      const [text, subject] = [workerTrouble(worker), worker.name ?? ''];
-      return text
-        ? [{ level: 'warn', subject, href: href('workers', '', { find: subject }), text: sentence(text) }]
-        : [];
-    }),
-    ...(broker.notices ?? []).map((line) => brokerFinding('warn', line)),
-  ];
-  return findings.toSorted((a, b) => Number(b.level === 'bad') - Number(a.level === 'bad'));
-}
-
-function Verdict({ of }: { of: Status }) {
-  const { error, overdue, time } = status.value;
-  // Without an answer, "All systems healthy" would be a guess.
-  if (error ?? overdue) {
-    return (
-      <section class="verdict plain" aria-label="Health">
-        <h2>Broker status unknown</h2>
-        <p>
-          The broker last responded <Ago time={time} />.
-        </p>
-      </section>
-    );
-  }
-  const findings = findingsOf(of);
-  const level = findings[0]?.level ?? 'good';
-  const things = `${some(findings.length, 'issue')} ${findings.length === 1 ? 'needs' : 'need'}`;
-  return (
-    <section class={`verdict ${level}`} aria-label="Health">
-      <h2>{level === 'good' ? 'All systems healthy' : `${things} attention`}</h2>
-      {findings.length === 0 ? (
-        <p>
-          {some(of.queues.length, 'queue')}, {some(of.workers.length, 'worker')}. Nothing is late, failing, paused or
-          dead.
-        </p>
-      ) : (
-        <ul class="findings">
-          {findings.slice(0, findingsShown).map(({ level, subject, href, text }, at) => (
-            <li key={at} class={level}>
-              {href ? <a href={href}>{subject}</a> : <b>{subject}</b>}
-              <span>{text}</span>
-            </li>
-          ))}
-        </ul>
-      )}
-      {findings.length > findingsShown && (
-        <p>
-          And {count(findings.length - findingsShown)} more:{' '}
-          <a href={href('queues', '', { troubled: 'yes' })}>view queues</a>.
-        </p>
-      )}
-    </section>
-  );
-}
 
 function rolesOf({ brokers = [] }: Cluster): string {
   const word = (role = '') => role.replace('ROLE_', '').replace('AWAY', 'IS DOWN').toLowerCase();

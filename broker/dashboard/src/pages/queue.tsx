@@ -1,49 +1,22 @@
 import { deleteQueue, drainQueue, enqueue, pauseQueue, purgeQueue, resumeQueue } from '../actions/queue';
 import { changeSettings } from '../actions/queue_settings';
-import { enumWords, num, stateOf, waitingOf } from '../api/values';
+import { enumWords, num, seconds, stateOf, waitingOf } from '../api/values';
 import { DeadLetterSources } from '../dead_letter/cards';
 import { redriveQueue } from '../dead_letter/redrive';
+import { QueueFindings, QueuePauses } from '../findings/queue';
 import type { Queue } from '../gen/api';
 import { Actions, Bar, Card, Empty, Facts, Heading } from '../parts/bits';
 import { QueueCache } from '../parts/cache';
 import { Charts, Counts } from '../parts/figures';
 import { QueueBadges } from '../parts/queue_table';
-import { QueueWarnings } from '../parts/queue_warnings';
 import { SqsSettings } from '../parts/sqs_settings';
-import { Ago, When } from '../parts/time';
+import { When } from '../parts/time';
 import { WorkerTable } from '../parts/worker_table';
-import { lateSeconds, troublesOf } from '../rules/troubles';
 import { href, queueHref, tasksHref } from '../state/route';
 import { sqsOnlySettings, type Status } from '../state/status';
-import { count, duration, estimate, sentence, size, span, storedSize } from '../text/format';
+import { count, duration, estimate, size, span, storedSize } from '../text/format';
 import { Groups } from './queue_groups';
 import { Lanes } from './queue_lanes';
-
-function Troubles({ queue }: { queue: Queue }) {
-  const troubles = troublesOf(queue);
-  if (!troubles[0]) return null;
-  return (
-    <section class={`verdict ${troubles[0].level}`} aria-label="Issues">
-      <ul class="findings">
-        {troubles.map(({ level, kind, text, pause }) => (
-          <li key={text} class={level}>
-            <span>
-              {sentence(text)}{' '}
-              {pause?.endTime && (
-                <>
-                  Resumes <Ago time={pause.endTime} />.
-                </>
-              )}
-              {kind === 'failing' && <a href={tasksHref({ queue: queue.name, state: 'retryable' })}>View errors</a>}
-              {kind === 'dead' && <a href={href('dead', '', { queue: queue.name })}>View dead tasks</a>}
-            </span>
-            {pause && kind !== 'paused' && <Actions of={[resumeQueue(queue, pause)]} />}
-          </li>
-        ))}
-      </ul>
-    </section>
-  );
-}
 
 function Settings({ queue, sqsOnly }: { queue: Queue; sqsOnly: boolean }) {
   const { settings = {} } = queue;
@@ -72,7 +45,7 @@ function Settings({ queue, sqsOnly }: { queue: Queue; sqsOnly: boolean }) {
           ],
           ['Run timeout', !sqsOnly && duration(settings.runTimeout)],
           ['Max waiting', limits.length > 0 ? `${limits.join(', ')}; then ${overflow}` : 'no limit'],
-          ['Late threshold', lateSeconds(settings) > 0 ? span(lateSeconds(settings)) : 'off'],
+          ['Late threshold', seconds(settings.lateThreshold) > 0 ? span(seconds(settings.lateThreshold)) : 'off'],
           ['Result retention', duration(settings.resultRetention)],
           ['Cancelled retention', settings.cancelledRetention && duration(settings.cancelledRetention)],
           ['Dead retention', duration(settings.deadRetention)],
@@ -82,7 +55,6 @@ function Settings({ queue, sqsOnly }: { queue: Queue; sqsOnly: boolean }) {
           ['Keep input', settings.keepInput ? 'yes' : 'no'],
           ['Durability', enumWords(settings.durability, 'DURABILITY')],
           ['Group weights', weights.sort().join(', ')],
-          ['Ignored warnings', queue.ignoredWarnings?.join(', ')],
         ]}
       />
     </Card>
@@ -140,8 +112,8 @@ export function OneQueue({ name, status }: { name: string; status: Status }) {
         <Actions main of={[resumeQueue(queue), ...(stats.deadLettered ? [redriveQueue(name)] : [])]} />
         <Actions of={[enqueue(queue), pauseQueue(queue), drainQueue(queue), purgeQueue(queue), deleteQueue(queue)]} />
       </Heading>
-      <Troubles queue={queue} />
-      <QueueWarnings queue={queue} />
+      <QueueFindings queue={queue} />
+      <QueuePauses queue={queue} />
       {queue.deadLetterSources && <DeadLetterSources queue={queue} />}
       <Counts queue={name} stats={stats} />
       <Charts queue={name} stats={stats} />
@@ -163,7 +135,7 @@ export function OneQueue({ name, status }: { name: string; status: Status }) {
         </div>
         <div class="stack">
           <Totals queue={queue} />
-          <QueueCache queue={name} stats={stats.cache} />
+          {stats.cache && <QueueCache queue={name} stats={stats.cache} />}
         </div>
       </div>
     </>

@@ -10,7 +10,6 @@ import { Loading, Refresh } from '../parts/loading';
 import { Reasons } from '../parts/reasons';
 import { Table, type Column } from '../parts/table';
 import { Ago } from '../parts/time';
-import { troublesOf } from '../rules/troubles';
 import { useLoad } from '../state/load';
 import { taskHref, tasksHref } from '../state/route';
 import { count, estimate } from '../text/format';
@@ -126,7 +125,7 @@ export function Lanes({ queue, workers, waiting }: { queue: Queue; workers: numb
   // A queue that empties and fills all the time must not cause a look each time.
   const hasWaited = useRef(false);
   hasWaited.current ||= waiting;
-  const kinds = troublesOf(queue).map(({ kind }) => kind);
+  const codes = queue.findings?.map(({ code }) => code).join();
   const loaded = useLoad<{ lanes: Lane[]; held: HeldKey[] }>(
     {
       async load({ signal }) {
@@ -136,7 +135,7 @@ export function Lanes({ queue, workers, waiting }: { queue: Queue; workers: numb
         return { lanes: await readLanes(name, signal), held };
       },
     },
-    [name, workers, hasWaited.current, kinds.join()],
+    [name, workers, hasWaited.current, codes, queue.pauses?.length],
   );
   const held = loaded.data?.held ?? [];
   return (

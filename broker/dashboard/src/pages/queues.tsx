@@ -2,14 +2,13 @@ import { Choice, Empty, Heading } from '../parts/bits';
 import { NoQueues, QueueTable } from '../parts/queue_table';
 import { Quotas } from '../parts/quotas';
 import { found, Search } from '../parts/search';
-import { troublesOf } from '../rules/troubles';
 import { route, setParams } from '../state/route';
 import { session } from '../state/session';
 import type { Status } from '../state/status';
 
 export function Queues({ status: { queues } }: { status: Status }) {
   const { troubled = '' } = route.value.params;
-  const shown = found(queues, ({ name }) => [name]).filter((queue) => !troubled || troublesOf(queue).length > 0);
+  const shown = found(queues, ({ name }) => [name]).filter((queue) => !troubled || queue.findings);
   return (
     <>
       <Heading title="Queues">
@@ -18,7 +17,7 @@ export function Queues({ status: { queues } }: { status: Status }) {
           label="Queue filter"
           options={[
             ['', 'All'],
-            ['yes', 'Needs attention'],
+            ['yes', 'With findings'],
           ]}
           value={troubled}
           onChoose={(troubled) => setParams({ troubled })}

@@ -4,6 +4,7 @@ import { useLayoutEffect } from 'preact/hooks';
 import { openAction, type Action } from '../actions/action';
 import type { State } from '../api/values';
 import { environment } from '../state/environment';
+import { status } from '../state/status';
 import { count } from '../text/format';
 import { CopyButton } from './copy_button';
 
@@ -33,9 +34,11 @@ interface HeadingProps extends Parent {
 
 /** The page's title, with its actions as children. */
 export function Heading({ title, above, badges, children }: HeadingProps) {
+  const problems = status.value.data?.problemCount;
   useLayoutEffect(() => {
-    document.title = [environment.name, title, 'Penstock'].filter(Boolean).join(' · ');
-  }, [title]);
+    const text = [environment.name, title, 'Penstock'].filter(Boolean).join(' · ');
+    document.title = problems ? `(${count(problems)}) ${text}` : text;
+  }, [title, problems]);
   return (
     <div class="heading">
       <div class="title">

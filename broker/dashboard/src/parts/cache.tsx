@@ -25,10 +25,9 @@ function Lookups({ stats }: { stats: CacheStats }) {
   );
 }
 
-/** Results outlive the counters, so a queue without counters may still need an invalidation. */
-export const QueueCache = ({ queue, stats }: { queue: string; stats?: CacheStats }) => (
+export const QueueCache = ({ queue, stats }: { queue: string; stats: CacheStats }) => (
   <Card title="Result cache" tools={<Actions of={[invalidateCache(queue)]} />}>
-    {stats ? <Lookups stats={stats} /> : <p class="muted">No lookups since the last restart or failover.</p>}
+    <Lookups stats={stats} />
   </Card>
 );
 

@@ -1,6 +1,6 @@
 import { num, seconds } from '../api/values';
+import { toneOf } from '../findings/finding';
 import type { Queue, QueueStats } from '../gen/api';
-import { troublesOf } from '../rules/troubles';
 import { href, queueHref, tasksHref } from '../state/route';
 import { duration, rateFormatFor, storedSize } from '../text/format';
 import { Badge, Count, Empty, type Tone } from './bits';
@@ -10,18 +10,17 @@ import { Table, type Column } from './table';
 const negligible = 0.005;
 
 export function QueueBadges({ queue }: { queue: Queue }) {
-  const levels = new Map(troublesOf(queue).map(({ kind, level }) => [kind, level]));
-  // Dead tasks have a figure of their own wherever these badges stand.
-  levels.delete('dead');
-  const kinds: [string, Tone][] = [];
-  if (queue.sqs) kinds.push(['SQS', 'plain']);
-  if (queue.deadLetterSources) {
-    kinds.push(['dead-letter queue', levels.get('dead-lettered') ?? 'plain']);
-    levels.delete('dead-lettered');
+  const badges = new Map<string, Tone>();
+  if (queue.sqs) badges.set('SQS', 'plain');
+  if (queue.deadLetterSources) badges.set('dead-letter queue', 'plain');
+  for (const finding of queue.findings ?? []) {
+    const { code = '' } = finding;
+    // Dead tasks have their own figure next to these badges.
+    if (code !== 'dead-tasks' && !badges.has(code)) badges.set(code, toneOf(finding));
   }
-  return [...kinds, ...levels].map(([kind, level]) => (
-    <Badge key={kind} tone={level}>
-      {kind}
+  return [...badges].map(([text, tone]) => (
+    <Badge key={text} tone={tone}>
+      {text}
     </Badge>
   ));
 }

@@ -1,9 +1,10 @@
 import { drainWorker } from '../actions/worker';
 import { seconds } from '../api/values';
+import { toneOf } from '../findings/finding';
 import type { Worker } from '../gen/api';
-import { workerTrouble } from '../rules/troubles';
-import { queueHref, taskHref } from '../state/route';
-import { count, duration } from '../text/format';
+import { queueHref, taskHref, tasksHref } from '../state/route';
+import { status } from '../state/status';
+import { count, duration, sentence } from '../text/format';
 import { Actions, Badge, Bar } from './bits';
 import { Table, type Column } from './table';
 import { Ago } from './time';
@@ -21,19 +22,25 @@ function Name({ worker }: { worker: Worker }) {
     version,
     ...Object.entries(labels).map((pair) => pair.join('=')),
   ];
-  const trouble = workerTrouble(worker);
+  const findings = status.value.data?.findings.filter(
+    ({ kind, subject }) => kind === 'KIND_WORKER' && subject === name,
+  );
   return (
     <>
       <span class="tagged">
         <b>{name}</b>
-        {!connected && <Badge tone="bad">disconnected</Badge>}
+        {!connected && <Badge tone="warn">disconnected</Badge>}
         {draining && <Badge tone="warn">draining</Badge>}
-        {stuckTaskIds.length > 0 && <Badge tone="bad">stuck</Badge>}
       </span>
       <small>{details.filter(Boolean).join(' · ')}</small>
-      {trouble && (
-        <small class="alarm">
-          {trouble}.
+      {findings?.map((finding, at) => (
+        <small key={at}>
+          <Badge tone={toneOf(finding)}>{finding.code}</Badge> {sentence(finding.cause ?? '')}
+        </small>
+      ))}
+      {stuckTaskIds.length > 0 && (
+        <small>
+          Stuck tasks:
           {stuckTaskIds.slice(0, namesShown).map((id) => (
             <a key={id} class="id spaced" href={taskHref(id)}>
               {id}
@@ -50,7 +57,7 @@ const columns: Column<Worker>[] = [
   {
     title: 'Queues and types',
     kind: 'text',
-    cell: ({ queues = [], types = [] }) => (
+    cell: ({ queues = [], types = [], withheld }) => (
       <>
         <span class="tagged">
           {queues.slice(0, namesShown).map((queue) => (
@@ -61,7 +68,7 @@ const columns: Column<Worker>[] = [
           {rest(queues)}
         </span>
         <small>
-          {types.slice(0, namesShown).join(', ') || 'any type'}
+          {withheld ? 'also serves other queues' : types.slice(0, namesShown).join(', ') || 'any type'}
           {rest(types)}
         </small>
       </>
@@ -71,11 +78,21 @@ const columns: Column<Worker>[] = [
     title: 'Slots in use',
     kind: 'number',
     order: ({ started = 0 }) => started,
-    cell: ({ started = 0, concurrency = 0 }) => (
-      <>
-        {count(started)} of {count(concurrency)} <Bar value={started} max={concurrency} label="Slots in use" />
-      </>
-    ),
+    cell: ({ name, running = 0, started = 0, concurrency = 0 }) => {
+      const slots = `${count(started)} of ${count(concurrency)}`;
+      return (
+        <>
+          {running > 0 ? (
+            <a href={tasksHref({ worker: name })} title="View running tasks">
+              {slots}
+            </a>
+          ) : (
+            slots
+          )}{' '}
+          <Bar value={started} max={concurrency} label="Slots in use" />
+        </>
+      );
+    },
   },
   {
     title: 'Longest run',

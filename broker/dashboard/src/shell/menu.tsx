@@ -6,6 +6,7 @@ import { SearchBox } from '../search/box';
 import { theme, zone } from '../state/preferences';
 import { href, route } from '../state/route';
 import { canSignOut, session, signOut } from '../state/session';
+import { sourcesUsed } from '../state/sources';
 import { status } from '../state/status';
 import { useStore, type Store } from '../state/store';
 import { sentence, shortCount } from '../text/format';
@@ -62,6 +63,8 @@ export function Menu() {
   const { data, error, overdue } = status.value;
   const [open, setOpen] = useState(false);
   useLayoutEffect(() => setOpen(false), [route.value]);
+  useStore(sourcesUsed);
+  useLayoutEffect(() => sourcesUsed.start(), []);
   const live = data && !error && !overdue;
   return (
     <header class={open ? 'menu open' : 'menu'}>
@@ -90,7 +93,7 @@ export function Menu() {
               <svg viewBox="0 0 24 24" aria-hidden="true">
                 <path d={icon} />
               </svg>
-              {title} {!!value && <span class={path === 'dead' ? 'figure alarm' : 'figure'}>{shortCount(value)}</span>}
+              {title} {!!value && <span class={path === '' ? 'figure alarm' : 'figure'}>{shortCount(value)}</span>}
             </a>
           );
         })}

@@ -16,8 +16,10 @@ import { OneThrottle, Throttles } from '../pages/throttles';
 import { TaskTypes } from '../pages/types';
 import { Workers } from '../pages/workers';
 import { SearchResults } from '../search/page';
+import { route } from '../state/route';
 import { may, maySomewhere } from '../state/session';
-import type { Status } from '../state/status';
+import { sourcesUsed } from '../state/sources';
+import { status, type Status } from '../state/status';
 
 export interface Page {
   path: string;
@@ -36,6 +38,7 @@ const pages: Page[] = [
   {
     ...{ path: '', title: 'Overview', key: 'o', icon: 'M3 12h4l3-8 4 16 3-8h4' },
     draw: (status) => <Overview status={status} />,
+    figure: ({ problemCount }) => problemCount,
   },
   {
     ...{ path: 'queues', title: 'Queues', key: 'q', icon: 'M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5' },
@@ -80,6 +83,10 @@ const pages: Page[] = [
   {
     ...{ path: 'sources', title: 'Sources', key: 'c', icon: 'M3 12h12M11 8l4 4-4 4M15 4h6v16h-6' },
     draw: () => <Sources />,
+    offered: () =>
+      route.value.page === 'sources' ||
+      !!sourcesUsed.value.data ||
+      !!status.value.data?.findings.some(({ kind }) => kind === 'KIND_SOURCE'),
   },
   {
     ...{ path: 'bulk', title: 'Bulk jobs', key: 'b', icon: 'M8 8h13v13H8zM16 8V3H3v13h5' },

@@ -1,7 +1,7 @@
 // The broker, its queues and its workers: one poll that all pages share.
 import { call } from '../api/connect';
 import { allPages, allQueues } from '../api/lists';
-import type { BrokerStatus, Queue, QueueStats, SqsQueue, Worker } from '../gen/api';
+import type { BrokerStatus, Finding, Queue, QueueStats, SqsQueue, Worker } from '../gen/api';
 import { byName } from '../text/format';
 import { setBrokerTime } from './clock';
 import { Loader, type Turn } from './load';
@@ -9,6 +9,10 @@ import { Loader, type Turn } from './load';
 export interface Status {
   broker: BrokerStatus;
   totals: QueueStats;
+  /** Problems come first. The counts include findings that did not fit into the response. */
+  findings: Finding[];
+  problemCount: number;
+  noticeCount: number;
   /** In the order of their names, as the workers. */
   queues: Queue[];
   workers: Worker[];
@@ -29,7 +33,7 @@ async function load({ signal, fresh }: Turn<Status>): Promise<Status> {
     { maxQueues: inOneAnswer, maxWorkers: inOneAnswer, maxAge: fresh ? undefined : '1s' },
     signal,
   );
-  const { broker = {}, totals = {} } = answer;
+  const { broker = {}, totals = {}, findings = [], problemCount = 0, noticeCount = 0 } = answer;
   let { queues = [], workers = [] } = answer;
   if (broker.time) setBrokerTime(Date.parse(broker.time));
   if ((answer.queueCount ?? 0) > inOneAnswer) queues = await allQueues(signal);
@@ -39,7 +43,15 @@ async function load({ signal, fresh }: Turn<Status>): Promise<Status> {
       return [page.workers, page.nextPageToken];
     });
   }
-  return { broker, totals, queues: queues.sort(byName), workers: workers.sort(byName) };
+  return {
+    broker,
+    totals,
+    findings,
+    problemCount,
+    noticeCount,
+    queues: queues.sort(byName),
+    workers: workers.sort(byName),
+  };
 }
 
 export const status = new Loader<Status>({

@@ -1,0 +1,33 @@
+import type { Finding } from '../gen/api';
+import { Copyable } from '../parts/bits';
+import { href } from '../state/route';
+import { sentence } from '../text/format';
+import { isProblem, subjectHref, subjectOf, toneOf } from './finding';
+
+function Subject({ finding }: { finding: Finding }) {
+  const address = subjectHref(finding);
+  return address ? <a href={address}>{subjectOf(finding)}</a> : <b>{subjectOf(finding)}</b>;
+}
+
+const codesWithErrors = new Set(['failing', 'dead-tasks', 'dead-letters']);
+
+/** On the page of their subject, findings are shown without it. */
+export const FindingList = ({ findings, withSubject }: { findings: Finding[]; withSubject?: boolean }) => (
+  <ul class="findings">
+    {findings.map((finding, at) => (
+      <li key={at} class={toneOf(finding)} aria-label={isProblem(finding) ? 'Problem' : 'Notice'}>
+        {withSubject && <Subject finding={finding} />}
+        <div>
+          <p>
+            {finding.type ? `Type ${finding.type}: ${finding.cause ?? ''}` : sentence(finding.cause ?? '')}{' '}
+            <span class={`badge ${toneOf(finding)}`}>{finding.code}</span>{' '}
+            {codesWithErrors.has(finding.code ?? '') && (
+              <a href={href('dead', '', { queue: finding.subject })}>View errors</a>
+            )}
+          </p>
+          {finding.command && <Copyable text={finding.command} />}
+        </div>
+      </li>
+    ))}
+  </ul>
+);
