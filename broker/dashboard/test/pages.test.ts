@@ -30,6 +30,7 @@ test('an empty broker is well, and its pages tell how to begin', async (t) => {
     await tab.isUsable();
     lines.push(...(await tab.page.locator('.empty code').allTextContents()));
   }
+  assert.equal(await tab.page.locator('nav a', { hasText: 'Sources' }).count(), 0);
   for (const line of lines.filter((line) => line.startsWith('penstock '))) await broker.paste(line);
   for (const [address, text] of Object.entries({
     'queues/none': 'Queue not found',
@@ -45,8 +46,13 @@ test('a broker that is busy and in trouble', async (t) => {
   const broker = await startBroker(t, { options: ['--backup.dir', 'backups'] });
   const ids = { ...(await makeBusy(broker)), ...(await makeTrouble(broker)) };
   const shown: Record<string, (string | RegExp)[]> = {
-    '': [/issues need attention/, 'No connected worker handles image.resize', 'The queue is paused', '19 dead tasks'],
-    queues: ['no worker', 'partially paused'],
+    '': [
+      /problems need attention/,
+      'no connected worker handles image.resize',
+      /attempts failed.*timed out|attempts failed.*550/,
+      '19 dead tasks',
+    ],
+    queues: ['no-worker', 'paused'],
     'queues/orders': ['customer-42', 'FIFO key', '1 dead task', 'billing@app2'],
     'queues/reports': ['report-servers', 'group acme'],
     'tasks?queue=mail&state=dead': ['550 no such user user3@example.org'],

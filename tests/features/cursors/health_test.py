@@ -21,7 +21,7 @@ class Health(CursorCase, CliCase):
         self.with_clock()
         for state in "down", "blind", "contested":
             self.report(state, "why\x1b")
-            self.assertIn(f"source s of queue q is {state}: why\\x1b", self.cli("status", code=1)[0])
+            self.assertIn(f"source s: it is {state}: why\\x1b", self.cli("status", code=1)[0])
             self.assertRegex(self.cli("source", "list")[0], f"s +q .* {state}")
             self.assertIn(f"{state}: why\\x1b", self.cli("source", "get", "s")[0])
             metrics = scrape(self.b)

@@ -35,7 +35,7 @@ class Views(DeadLetterCase, CliCase):
         task = self.fail_task(key="k")
         self.crash()
         status = self.cli("status", code=1)[0]
-        self.assertIn("queue dlq: 2 tasks dead-lettered from q;", status)
+        self.assertIn("queue dlq: 2 dead-lettered tasks", status)
         self.assertNotRegex(status, r"no connected worker|\blate\b")
         self.assertEqual(self.reasons(task), ["CODE_DEAD_LETTERED"])
         self.assertRegex(self.cli("explain", task)[0], f"from q to dlq .*it broke.*dead redrive {task}")

@@ -26,9 +26,9 @@ class Cli(ReleaseCase, CliCase):
             self.assertRegex(self.out(f"{command} {old}"), r"release +v1\n")
         self.assertRegex(self.out("queue get q"), r"release +v1: 1 unfinished workflow, no worker\n")
         self.assertRegex(self.out("worker list"), r"v2 +retiring")
-        status = self.out("status")
-        self.assertIn("penstock workflow move -q q --from v1 --to RELEASE", status)
-        self.assertNotIn("--from v2", status)
+        status = self.out("status", 1)
+        self.assertIn("penstock workflow list -q q --release v1", status)
+        self.assertNotIn("--release v2", status)
 
     def test_views_name_stopped_workflows(self) -> None:
         self.waiting("")

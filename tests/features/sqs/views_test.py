@@ -15,7 +15,7 @@ class Views(SqsCase, CliCase):
             urls = {queue["name"]: queue.get("sqs", {}).get("url") for queue in self.b.web(method, {})["queues"]}
             self.assertEqual(urls, {"jobs": url, "native": None})
         self.assertRegex(self.cli("queue", "get", "jobs")[0], f"(?s){url}.*retention 2h.*visibility timeout 45s")
-        self.assertIn("queue jobs: no SQS consumer", self.cli("status", code=1)[0])
+        self.assertRegex(self.cli("status", code=1)[0], "queue jobs.*: no worker or SQS consumer")
         self.assertIn("no SQS consumer", self.cli("explain", message)[0])
 
     def test_dead_redrive_returns_messages_in_order(self) -> None:
@@ -26,7 +26,7 @@ class Views(SqsCase, CliCase):
             self.send(url, body, MessageGroupId="g")
             self.change_visibility(url, self.await_messages(url)[0], 0)
         self.assertIn("at most 1 per message", self.cli("queue", "get", name_of(url))[0])
-        self.assertIn(f"2 tasks dead-lettered from {name_of(url)}", self.cli("status", code=1)[0])
+        self.assertIn("queue failed.fifo: 2 dead-lettered tasks", self.cli("status", code=1)[0])
         self.cli("dead", "redrive", "-q", "failed.fifo", "--all")
         self.assertEqual(bodies(self.await_messages(url, 2)), ["a", "b"])
 

@@ -44,7 +44,8 @@ bothWays('open circuits are found and reset', async (broker, tab, act) => {
   const acme = await broker.enqueue(taskOf('acme'));
   const globex = await broker.enqueue(taskOf('globex'));
   await tab.open('');
-  await tab.link('Circuit breakers', tab.region('Health')).click();
+  await tab.link('Throttle crm', tab.region('Health')).waitFor();
+  await tab.open('throttles');
   await tab.see('2 open circuits', tab.row('crm'));
   await tab.open(`tasks/${acme}`);
   await tab.link('View circuit breaker').click();

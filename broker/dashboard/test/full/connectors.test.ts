@@ -22,8 +22,9 @@ bothWays('a source with a gap is shown, acknowledged and deleted', async (broker
     stopping: true,
   });
   await tab.open('');
-  await tab.see('Source shop is down');
-  await tab.open('sources');
+  await tab.see('It is down', tab.region('Health'));
+  await tab.link('Sources', tab.page.getByRole('navigation')).click();
+  await tab.page.getByRole('heading', { name: 'Sources' }).waitFor();
   await tab.see('30 rows were lost', tab.region('Health'));
   await tab.isUsable();
   await act('Acknowledge', {});

@@ -112,7 +112,7 @@ bothWays('stored bytes are shown and limited', async (broker, tab, act) => {
   await act('Edit', { fill: { 'Max stored bytes': '100 KiB', 'Max retention': '7d' } });
   assert.deepEqual(await limits(), ['102400', '604800s']);
   await tab.see('200 KiB of 100 KiB', tab.region('Totals'));
-  await tab.see('storage limit of 100 KiB', tab.region('Issues'));
+  await tab.see('max_stored_bytes of 100', tab.region('Issues'));
   await checkView(tab, 'stored-bytes');
   await act('Edit', { fill: { 'Max stored bytes': '0', 'Max retention': '0' } });
   assert.deepEqual(await limits(), [undefined, undefined]);

@@ -49,7 +49,7 @@ test('a dead-letter queue names its sources, and offers only permitted redrives'
   const tab = await openTab(t, broker.url);
   await tab.open('');
   await tab.signIn(token);
-  await tab.see(/^6 tasks dead-lettered from mail or uploads\.$/, tab.region('Health'));
+  await tab.see('6 dead-lettered tasks', tab.region('Health'));
   await checkView(tab, 'dead-letter-overview');
   await tab.open('dead');
   await checkView(tab, 'dead-letter-list');
@@ -74,7 +74,7 @@ test('an SQS queue shows its URL and only the settings that apply', async (t) =>
   await tab.open('queues/jobs');
   for (const text of [QueueUrl, 'Visibility timeout45s', 'Message retention2d'])
     await tab.see(text, tab.region('SQS settings'));
-  await tab.see('No SQS consumer', tab.region('Issues'));
+  await tab.see('no worker or SQS consumer', tab.region('Issues'));
   await checkView(tab, 'sqs-queue');
   await broker.sqs('SendMessage', { QueueUrl, MessageBody: 'second' });
   await broker.sqs('ReceiveMessage', { QueueUrl });

@@ -1,11 +1,14 @@
 // Real brokers and workers, on ports that the system chooses and in a folder of their own.
+import assert from 'node:assert/strict';
 import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:http2';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import protobuf from 'protobufjs';
 import { stateOf, type State } from '../../src/api/values';
 import type { Calls, TaskSpec } from '../../src/gen/api';
 
@@ -45,8 +48,11 @@ export interface Setup {
 export class Broker {
   readonly folder = mkdtempSync(join(tmpdir(), 'penstock-dashboard-'));
   url = '';
+  /** With the option --http.address. */
+  metricsUrl = '';
   process!: ChildProcess;
   private endpoint = '';
+  private output = '';
   private sqsPort: string | undefined;
   rootToken = '';
   readonly accessFile = join(this.folder, 'access.yaml');
@@ -70,7 +76,8 @@ export class Broker {
   }
 
   private spawn(program: string, words: string[], env: NodeJS.ProcessEnv): ChildProcess {
-    const child = spawn(resolve(bin, program), words, { cwd: this.folder, env, stdio: ['ignore', 'ignore', 'pipe'] });
+    const child = spawn(resolve(bin, program), words, { cwd: this.folder, env, stdio: ['ignore', 'pipe', 'pipe'] });
+    child.stdout.resume();
     children.add(child);
     child.on('exit', () => children.delete(child));
     return child;
@@ -85,14 +92,34 @@ export class Broker {
     );
     let log = '';
     this.process.stderr!.on('data', (chunk) => (log += chunk));
-    const [, grpc, web, sqs] = await until('the broker', () => {
+    this.process.stdout!.on('data', (chunk) => (this.output += chunk));
+    const [, grpc, http, web, sqs] = await until('the broker', () => {
       if (!children.has(this.process)) throw new Error(`the broker has ended: ${log}`);
-      return /ready grpc=(\d+) http=\d+ web=(\d+) (?:\S+ sqs=(\d+))?/.exec(log);
+      return /ready grpc=(\d+) http=(\d+) web=(\d+) (?:\S+ sqs=(\d+))?/.exec(log);
     });
     this.endpoint = `127.0.0.1:${grpc}`;
     this.url = `http://127.0.0.1:${web}/`;
+    this.metricsUrl = `http://127.0.0.1:${http}/metrics`;
     this.sqsPort = sqs;
     return this;
+  }
+
+  /** Advances the clock of a broker that runs with --dev. DevService is available only over gRPC. */
+  async advance(seconds: number): Promise<void> {
+    const [, address] = await until('DevService', () => /PENSTOCK_DEV_ENDPOINT=(\S+)\n/.exec(this.output));
+    // AdvanceClockRequest{by: {seconds}}
+    const message = protobuf.Writer.create().uint32(10).fork().uint32(8).int64(seconds).ldelim().finish();
+    const session = connect(`http://${address}`);
+    const call = session.request({
+      ':method': 'POST',
+      ':path': '/penstock.v1.DevService/AdvanceClock',
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    });
+    call.end(Buffer.from([0, 0, 0, 0, message.length, ...message]));
+    const [trailers] = (await once(call.resume(), 'trailers', { signal: AbortSignal.timeout(hangMs) })) as [object];
+    session.close();
+    assert.partialDeepStrictEqual(trailers, { 'grpc-status': '0' });
   }
 
   kill(): Promise<void> {
@@ -166,10 +193,11 @@ export class Broker {
   }
 
   /** Starts a Node.js program that connects to this broker. */
-  node(file: string): void {
-    const child = this.spawn(process.execPath, [file], this.clientEnvironment);
+  node(file: string, ...words: string[]): ChildProcess {
+    const child = this.spawn(process.execPath, [file, ...words], this.clientEnvironment);
     child.stderr!.pipe(process.stderr);
     this.workers.push(child);
+    return child;
   }
 
   /** A line of shell that waits until the test calls `open`. */

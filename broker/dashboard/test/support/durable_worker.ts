@@ -18,9 +18,17 @@ const program = `
     await Promise.all([step.waitForSignal('approved', { timeout: '2d' }), step.waitForSignal('paid')]);
     await step.sleep('cool-off', '1d');
   });
+  worker.handle('order.ship', async (failsInStep, { step }) => {
+    await step.run('charge', () => 'receipt');
+    const fail = () => {
+      throw new Error('the carrier is down');
+    };
+    await (failsInStep ? step.run('ship', fail) : fail());
+  });
   worker.start();`;
 
-export async function startDurableWorker(broker: Broker): Promise<void> {
+/** Bundles a program that imports the library from "./src/index", and returns its file. */
+export async function buildProgram(broker: Broker, contents: string): Promise<string> {
   const library = join(broker.folder, 'library');
   const options = { recursive: true, filter: (path: string) => !path.endsWith('/gen') };
   for (const name of ['src', 'scripts']) cpSync(join('../../client/typescript', name), join(library, name), options);
@@ -28,7 +36,11 @@ export async function startDurableWorker(broker: Broker): Promise<void> {
   symlinkSync(resolve('node_modules'), join(library, 'node_modules'));
   execFileSync(process.execPath, ['scripts/generate.mjs'], { cwd: library });
   const outfile = join(library, 'worker.cjs');
-  const stdin = { contents: program, resolveDir: library };
+  const stdin = { contents, resolveDir: library };
   await build({ stdin, outfile, bundle: true, platform: 'node', packages: 'external' });
-  broker.node(outfile);
+  return outfile;
+}
+
+export async function startDurableWorker(broker: Broker): Promise<void> {
+  broker.node(await buildProgram(broker, program));
 }
