@@ -5,6 +5,7 @@
 // says what they do; fields, defaults and limits: proto/penstock/v1/bulk_service.proto.
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -19,9 +20,9 @@ namespace penstock {
 
 enum class BulkAction {
   kCancel = 1,      // tasks that wait or run
-  kRetry = 2,       // scheduled and retryable ones run now, dead ones are redriven
+  kRetry = 2,       // retryable and dead ones; scheduled and snoozed ones only if the filter names their state
   kDelete = 3,      // waiting, dead and cancelled tasks; completed ones only if the filter names that state
-  kRerun = 4,       // finished tasks, see Client::RerunTask; those without their input are skipped
+  kRerun = 4,       // finished tasks, see Client::RerunTask; only those that kept their input
   kMove = 5,        // waiting tasks, to target_queue
   kSetRelease = 6,  // started durable handlers, to target_release
 };
@@ -60,6 +61,11 @@ struct BulkJobInfo {
   // Skipped tasks that were not redriven because a newer task has their unique key, or because they have expired.
   uint64_t superseded = 0;
   uint64_t expired = 0;
+  // For a retry without states: the scheduled and snoozed tasks that it has left waiting.
+  std::optional<uint64_t> not_due = {};
+  uint64_t asked_to_stop = 0;  // changed tasks that were running, so that a cancellation only asked them to stop
+  uint64_t without_input = 0;  // tasks that cannot be rerun because their input was not kept
+  std::map<TaskState, uint64_t> matched_states = {};  // of a dry run
 
   bool ended() const { return state != BulkJobState::kRunning && state != BulkJobState::kUnknown; }
 };

@@ -21,7 +21,8 @@ inline absl::Status CheckBulkScope(const BulkJobSpec& spec) {
       filter.parent || filter.end_create_time ||
       !(filter.tag + filter.key + filter.group + filter.unique_key + filter.where + filter.text).empty();
   const bool has_condition = narrowed || filter.start_create_time || filter.workflows || !filter.states.empty() ||
-                             !filter.type.empty() || !filter.error.empty() || !filter.release.empty() || filter.stopped;
+                             !filter.type.empty() || !filter.error.empty() || !filter.release.empty() ||
+                             filter.stopped || !filter.worker.empty();
   if (!has_condition && !spec.all && !spec.dry_run) {
     return InvalidField("spec.filter", "has no condition besides the queue; set spec.all = true to select every task");
   }

@@ -279,7 +279,8 @@ absl::StatusOr<std::string> Client::ResultOf(absl::StatusOr<TaskInfo> task) {
     case TaskState::kCancelled:
       return absl::CancelledError("the task was cancelled");
     case TaskState::kDead: {
-      std::string message = "the task is dead: " + task->dead_reason;
+      std::string message = "the task is dead: ";
+      message += task->dead_reason == "attempts used up" ? "retries exhausted" : task->dead_reason;
       if (!task->attempts.empty() && !task->attempts.back().error_message.empty()) {
         message += "; last error: " + task->attempts.back().error_message;
       }

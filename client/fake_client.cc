@@ -392,6 +392,7 @@ absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter, b
         filter.tag.empty() || std::find(info.tags.begin(), info.tags.end(), filter.tag) != info.tags.end();
     // A fake runs no steps, so none of its tasks has a parent.
     if (filter.parent || filter.stopped || !filter.release.empty() || (filter.workflows && !info.is_workflow)) continue;
+    if (!filter.worker.empty() && info.worker != filter.worker) continue;
     if ((all_queues || info.queue == filter.queue) && IsOrAny(filter.states, info.state) &&
         IsOrAny(filter.type, info.type) && tagged && IsOrAny(filter.key, info.key) &&
         IsOrAny(filter.group, info.group) && IsOrAny(filter.unique_key, info.unique_key)) {

@@ -31,6 +31,7 @@ TaskFilter ToTaskFilter(const v1::TaskFilter& filter) {
   out.unique_key = filter.unique_key();
   out.release = filter.release();
   out.stopped = filter.stopped();
+  out.worker = filter.worker();
   return out;
 }
 
@@ -57,6 +58,12 @@ BulkJobInfo ToBulkJobInfo(const v1::BulkJob& job) {
   info.running = job.running();
   info.superseded = job.superseded();
   info.expired = job.expired();
+  if (job.has_not_due()) info.not_due = job.not_due();
+  info.asked_to_stop = job.asked_to_stop();
+  info.without_input = job.without_input();
+  for (const v1::StateCount& each : job.matched_states()) {
+    info.matched_states[static_cast<TaskState>(each.state())] = each.count();
+  }
   for (const std::string& id : job.compensated_workflow_ids())
     info.compensated_workflows.push_back(TaskId::Parse(id).value_or(TaskId()));
   info.warnings.assign(job.warnings().begin(), job.warnings().end());

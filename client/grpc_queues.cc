@@ -127,6 +127,10 @@ QueueInfo ToQueueInfo(const v1::Queue& queue) {
     info.releases.push_back({release.release(), release.tasks(), release.workers()});
   }
   info.stopped = stats.stopped();
+  for (const v1::Finding& finding : queue.findings()) {
+    info.findings.push_back({finding.code(), static_cast<QueueFinding::Severity>(finding.severity()), finding.type(),
+                             finding.cause(), finding.command()});
+  }
   info.enqueued_total = stats.enqueued_total();
   info.completed_total = stats.completed_total();
   info.cancelled_total = stats.cancelled_total();

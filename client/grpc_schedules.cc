@@ -100,6 +100,13 @@ ScheduleInfo ToScheduleInfo(const v1::Schedule& schedule) {
   info.missed_total = schedule.missed_total();
   info.failed_total = schedule.failed_total();
   info.error = schedule.error();
+  for (const v1::ScheduleRun& run : schedule.runs()) {
+    info.runs.push_back({TaskId::Parse(run.task_id()).value_or(TaskId()), FromProto(run.tick_time()),
+                         static_cast<TaskState>(run.state()), run.failed_attempts(), run.error()});
+  }
+  info.failed_runs = schedule.failed_runs();
+  info.last_run_error = schedule.last_run_error();
+  info.declared_by = schedule.declared_by();
   return info;
 }
 

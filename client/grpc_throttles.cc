@@ -43,8 +43,11 @@ ThrottleInfo ToThrottleInfo(const v1::Throttle& throttle) {
     meter.waiting = from.waiting();
     meter.circuit = static_cast<CircuitState>(from.circuit());
     meter.failures = from.failures();
+    meter.throttled_tasks = from.throttled_tasks();
   }
   info.more_meters = throttle.more_meters();
+  info.throttled_tasks = throttle.throttled_tasks();
+  info.more_throttled_tasks = throttle.more_throttled_tasks();
   return info;
 }
 

@@ -89,6 +89,17 @@ struct ReleaseStats {
   uint32_t workers = 0;  // connected, and serving the queue
 };
 
+// A current condition of a queue that an operator should know about; see docs/reference/findings.md.
+struct QueueFinding {
+  enum class Severity : uint8_t { kProblem = 1, kNotice = 2 };
+
+  std::string code = {};
+  Severity severity = Severity::kNotice;
+  std::string type = {};  // the task type, if the finding concerns only one
+  std::string cause = {};
+  std::string command = {};  // to run next
+};
+
 struct QueueInfo {
   std::string name = {};
   QueueSettings settings = {};  // those in force: all are set, cancelled_retention if it has one of its own
@@ -124,6 +135,7 @@ struct QueueInfo {
   uint64_t dead_lettered = 0;                         // available tasks that came from those queues
   std::vector<ReleaseStats> releases = {};            // at most 100; those without a worker come first
   uint64_t stopped = 0;                               // workflows with TaskInfo::stop
+  std::vector<QueueFinding> findings = {};            // as in `penstock status`; FakeClient reports none
 };
 
 // A FIFO key that a task holds: the others of the key wait for that one.

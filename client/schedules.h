@@ -57,6 +57,15 @@ struct ScheduleChange {
   std::vector<std::string> reset = {};
 };
 
+// A task that a schedule has enqueued, and its outcome so far.
+struct ScheduleRun {
+  TaskId task = {};
+  absl::Time tick_time = {};
+  TaskState state = TaskState::kUnknown;
+  uint32_t failed_attempts = 0;
+  std::string error = {};  // the start of the last one; empty once the task has completed
+};
+
 struct ScheduleInfo {
   std::string name = {};
   ScheduleTimes times = {};
@@ -69,12 +78,16 @@ struct ScheduleInfo {
   std::vector<absl::Time> next_times = {};  // at most 5, in lists the next; empty: paused, ended, or `error` says why
   std::optional<absl::Time> last_tick_time = {};
   std::optional<TaskId> last_task = {};
-  uint64_t fired_total = 0;    // tasks made
-  uint64_t skipped_total = 0;  // ticks without a task: overlap, or a held unique key
-  uint64_t missed_total = 0;   // ticks that came while the broker was away
-  uint64_t failed_total = 0;   // ticks whose task was refused
-  std::string error = {};      // of the last tick
-  bool suspended = false;      // it does not fire, because the workers' code no longer declares it
+  uint64_t fired_total = 0;            // tasks made
+  uint64_t skipped_total = 0;          // ticks without a task: overlap, or a held unique key
+  uint64_t missed_total = 0;           // ticks that came while the broker was away
+  uint64_t failed_total = 0;           // ticks whose task was refused
+  std::string error = {};              // of the last tick
+  bool suspended = false;              // it does not fire, because the workers' code no longer declares it
+  std::vector<ScheduleRun> runs = {};  // the most recent ones, newest first; FakeClient reports none
+  uint32_t failed_runs = 0;            // since the last success or pause
+  std::string last_run_error = {};     // of the newest of those
+  std::string declared_by = {};        // a connected worker whose code declares it; Update and Delete then fail
 };
 
 // The headers of a task that a schedule made: its schedule's name, and its tick's time (RFC 3339, UTC).

@@ -171,6 +171,14 @@ struct WorkflowStop {
   absl::Time time = {};      // when it first stopped since its last progress
 };
 
+// A failed attempt of a workflow's step, or of one of the step's children.
+struct RetriedStep {
+  std::string step = {};
+  std::optional<TaskId> task = {};  // the child; absent if the step ran inside the handler
+  std::string error_type = {};
+  std::string error_message = {};
+};
+
 // A task's whole story.
 struct TaskInfo {
   TaskId id = {};
@@ -194,7 +202,7 @@ struct TaskInfo {
   int attempt = 0;                             // begun so far
   int max_attempts = 0;                        // in all; 0: not known any more, for it is completed or cancelled
   std::vector<TaskAttempt> attempts = {};
-  double progress_percent = 0;
+  double progress_percent = 0;  // of the running attempt, or else of the last one
   std::string progress_text = {};
   std::optional<absl::Duration> remaining = {};  // of the run, if it goes on as it went
   std::string worker = {};                       // while it runs
@@ -224,8 +232,10 @@ struct TaskInfo {
   std::optional<TaskId> superseded_by = {};
   std::string release = {};  // to which an unfinished or dead durable handler is pinned
   std::optional<WorkflowStop> stop = {};
-  std::vector<File> files = {};        // the outputs of a completed task; see Client::Download
-  std::vector<File> input_files = {};  // kept as long as the payload
+  std::vector<File> files = {};                  // the outputs of a completed task; see Client::Download
+  std::vector<File> input_files = {};            // kept as long as the payload
+  bool snoozed = false;                          // it is retryable because its handler snoozed it
+  std::optional<RetriedStep> failing_step = {};  // the first step that is being retried after a failure
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

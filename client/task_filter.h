@@ -33,6 +33,7 @@ struct TaskFilter {
   std::string unique_key = {};                       // all retained tasks with this key; uses an index
   std::string release = {};                          // workflows that are pinned to it
   bool stopped = false;                              // only workflows with TaskInfo::stop
+  std::string worker = {};                           // running tasks with this TaskInfo::worker
 };
 
 struct TaskPage {

@@ -509,6 +509,7 @@ void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out) {
   out->set_unique_key(filter.unique_key);
   out->set_release(filter.release);
   out->set_stopped(filter.stopped);
+  out->set_worker(filter.worker);
 }
 
 FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
@@ -638,6 +639,8 @@ TaskInfo ToTaskInfo(v1::Task task) {
   info.dead_letter_source = task.dead_letter_source();
   info.superseded_by = TaskId::Parse(task.superseded_by());
   info.release = task.release();
+  info.snoozed = task.snoozed();
+  if (task.has_failing_step()) info.failing_step = ToRetriedStep(task.failing_step());
   for (const v1::TaskFile& file : task.files()) info.files.push_back(file_transfer::ToFile(file));
   for (const v1::TaskFile& file : spec.files()) info.input_files.push_back(file_transfer::ToFile(file));
   if (task.has_stop()) {

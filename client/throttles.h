@@ -83,6 +83,7 @@ struct ThrottleMeter {
   uint64_t waiting = 0;                      // lanes that wait for it
   CircuitState circuit = CircuitState::kNone;
   uint32_t failures = 0;  // in the window of a closed circuit
+  uint64_t throttled_tasks = 0;
 };
 
 struct ThrottleInfo : NewThrottle {
@@ -90,7 +91,9 @@ struct ThrottleInfo : NewThrottle {
   uint64_t waiting_meters = 0;             // meters that something waits for
   std::vector<ThrottleMeter> meters = {};  // at most 100; not in lists
   bool more_meters = false;
-  uint64_t open_circuits = 0;  // including half-open ones
+  uint64_t open_circuits = 0;         // including half-open ones
+  uint64_t throttled_tasks = 0;       // available tasks that it holds back; not in lists
+  bool more_throttled_tasks = false;  // those counts are lower bounds
 };
 
 // Makes and changes throttles. Belongs to a Client (client/client.h), whose rules hold: any thread; calls block until

@@ -133,6 +133,8 @@ struct StepInfo {
   bool handled = false;     // the handler continued after the step's failure, so the failure is final
   // Absent for an unfinished step, a sleep, a timeout or a fan-out.
   std::optional<StepValueView> value = {};
+  uint32_t retrying = 0;  // children that are being retried after a failure; 1 for such a step of the handler
+  std::optional<RetriedStep> last_failure = {};  // a recent one of those failures
 };
 
 struct WorkflowInfo {

@@ -140,11 +140,17 @@ StepInfo ToStepInfo(const v1::Step& step) {
   info.winner = step.winner();
   info.attempts = step.attempts();
   info.handled = step.handled();
+  info.retrying = step.retrying();
+  if (step.has_last_failure()) info.last_failure = ToRetriedStep(step.last_failure());
   if (step.has_value()) info.value = ToValueView(step.value());
   return info;
 }
 
 }  // namespace
+
+RetriedStep ToRetriedStep(const v1::StepFailure& failure) {
+  return {failure.step(), TaskId::Parse(failure.task_id()), failure.error().type(), failure.error().message()};
+}
 
 absl::Status RequireUtf8(std::string_view field, std::string_view text) {
   return IsUtf8(text) ? absl::OkStatus() : InvalidField(field, "must be UTF-8");

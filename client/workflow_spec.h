@@ -20,6 +20,8 @@ WorkflowInfo ToWorkflowInfo(const v1::GetWorkflowResponse& response);
 // InvalidArgument unless `text` is UTF-8, which Protobuf requires of a string.
 absl::Status RequireUtf8(std::string_view field, std::string_view text);
 
+RetriedStep ToRetriedStep(const v1::StepFailure& failure);
+
 }  // namespace penstock
 
 #endif  // PENSTOCK_CLIENT_WORKFLOW_SPEC_H_

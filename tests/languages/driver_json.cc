@@ -537,6 +537,7 @@ TaskFilter ToTaskFilter(const Json& filter) {
   Take(filter, "workflows", &out.workflows);
   Take(filter, "release", &out.release);
   Take(filter, "stopped", &out.stopped);
+  Take(filter, "worker", &out.worker);
   out.parent = TaskId::Parse(filter.value("parent", ""));
   return out;
 }
@@ -811,7 +812,16 @@ Json ToJson(const QueueInfo& queue) {
   for (const ReleaseStats& each : queue.releases) {
     stats["releases"].push_back(Json{{"release", each.release}, {"tasks", each.tasks}, {"workers", each.workers}});
   }
+  Json findings = Json::array();
+  for (const QueueFinding& each : queue.findings) {
+    findings.push_back(Json{{"code", each.code},
+                            {"severity", each.severity == QueueFinding::Severity::kProblem ? "problem" : "notice"},
+                            {"type", each.type},
+                            {"cause", each.cause},
+                            {"command", each.command}});
+  }
   return {{"name", queue.name},
+          {"findings", std::move(findings)},
           {"settings", Show(queue.settings)},
           {"paused", queue.paused},
           {"draining", queue.draining},
@@ -841,6 +851,11 @@ Json ToJson(const ScheduleInfo& schedule) {
   Put("missed_total", schedule.missed_total, &json);
   Put("failed_total", schedule.failed_total, &json);
   Put("error", schedule.error, &json);
+  for (const ScheduleRun& run : schedule.runs) {
+    json["runs"].push_back(Json{{"task_id", run.task.ToString()}, {"state", Show(run.state)}, {"error", run.error}});
+  }
+  Put("failed_runs", schedule.failed_runs, &json);
+  Put("last_run_error", schedule.last_run_error, &json);
   return json;
 }
 
@@ -880,6 +895,10 @@ Json ToJson(const BulkJobInfo& job) {
   Put("skipped", job.skipped, &json);
   Put("related", job.related, &json);
   Put("running", job.running, &json);
+  Put("not_due", job.not_due, &json);
+  for (const auto& [state, count] : job.matched_states) {
+    json["matched_states"].push_back(Json{{"state", Show(state)}, {"count", count}});
+  }
   Put("error", job.error, &json);
   return json;
 }

@@ -139,12 +139,6 @@ class FakeBroker::Admin : public v1::AdminService::Service {
                                            [&](const v1::HeldKey& key) { *response->add_keys() = key; }));
     return grpc::Status::OK;
   }
-  grpc::Status DismissWarning(grpc::ServerContext*, const v1::DismissWarningRequest* request,
-                              v1::DismissWarningResponse* response) override {
-    RETURN_IF_FAILED(DismissWarning);
-    response->mutable_queue()->set_name(request->queue());
-    return grpc::Status::OK;
-  }
   grpc::Status ReleaseKey(grpc::ServerContext*, const v1::ReleaseKeyRequest* request,
                           v1::ReleaseKeyResponse*) override {
     RETURN_IF_FAILED(ReleaseKey);
