@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <ranges>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
@@ -136,6 +137,45 @@ std::string Nearest(const std::string& word, const std::vector<std::string>& can
     nearest = candidate;
   }
   return nearest;
+}
+
+std::string CommandForSynonym(const CLI::App& group, std::string_view word) {
+  // A word may have several rows. The first command that the group has is the one that is meant.
+  static constexpr struct {
+    std::string_view words;
+    std::string_view command;
+  } kSynonyms[] = {
+      {"ls", "list"},
+      {"show describe inspect info view", "get"},
+      {"get describe inspect info view", "show"},
+      {"log logs follow", "tail"},
+      {"log logs tail", "task tail"},
+      {"retry requeue replay", "redrive"},
+      {"redrive requeue replay", "retry"},
+      {"rm del remove", "delete"},
+      {"rm del remove delete clear", "purge"},
+      {"add new", "create"},
+      {"edit set", "update"},
+      {"kill abort revoke stop", "cancel"},
+      {"suspend disable stop", "pause"},
+      {"unpause enable", "resume"},
+      {"trigger", "run"},
+      {"add push send submit", "enqueue"},
+      {"health info ps", "status"},
+      {"dlq failed", "dead"},
+      {"cron", "schedule"},
+      {"job jobs", "task"},
+  };
+  for (const auto& [words, command] : kSynonyms) {
+    const auto is_word = [word](const auto& each) { return std::string_view(each) == word; };
+    const auto is_command = [name = command.substr(0, command.find(' '))](const CLI::App* each) {
+      return each->get_name() == name;
+    };
+    if (std::ranges::any_of(std::views::split(words, ' '), is_word) && !group.get_subcommands(is_command).empty()) {
+      return std::string(command);
+    }
+  }
+  return "";
 }
 
 }  // namespace penstock::cli

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "CLI/CLI.hpp"
@@ -33,6 +34,9 @@ void Walk(const CLI::App& app, const Visit& visit) {
 
 // The candidate that is most likely meant by `word`, or empty.
 std::string Nearest(const std::string& word, const std::vector<std::string>& candidates);
+
+// The command of `group` that other tools call `word`, such as "list" for "ls", or empty.
+std::string CommandForSynonym(const CLI::App& group, std::string_view word);
 
 }  // namespace penstock::cli
 
