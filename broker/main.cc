@@ -63,7 +63,8 @@ int main(int argc, char** argv) {
       "  penstock-broker --data-dir /backup/copy --paused-fork     inspect the data read-only\n"
       "  penstock-broker --dev                             for tests: in memory, on a free port",
       std::move(flags),
-      [&options] { return options.Warnings(); }};
+      [&options] { return options.Warnings(); },
+      {"data_dir", "grpc.address", "web.address", "http.address"}};
   const penstock::cgroup::Limits& limits = penstock::cgroup::ProcessLimits();
   const auto validate = [&] {
     if (limits.memory_bytes) penstock::broker::FitMemoryDefaults(*limits.memory_bytes, set, &options);

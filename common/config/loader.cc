@@ -33,21 +33,21 @@ CLI::Option* AddFlag(CLI::App& app, const std::string& names, std::string_view t
   return flag->multi_option_policy(CLI::MultiOptionPolicy::TakeLast)->group(group);
 }
 
-// Declares the options as flags. OptionSet reads their values, as from every other source.
-std::vector<std::pair<const Option*, CLI::Option*>> AddFlags(const OptionSet& options, CLI::App& app) {
-  std::vector<std::pair<const Option*, CLI::Option*>> flags;
+using OptionFlags = std::vector<std::pair<const Option*, CLI::Option*>>;
+
+// Declares either the main options or the others as flags. OptionSet reads their values, as from every other source.
+void AddFlags(const ProgramText& program, const OptionSet& options, bool main, CLI::App& app, OptionFlags* flags) {
   for (const Option& option : options.options()) {
-    if (option.flag().empty()) continue;
+    const std::string& path = option.about().path;
+    if (option.flag().empty() || std::ranges::contains(program.main_options, path) != main) continue;
     std::string names = option.flag();
     if (option.about().letter != 0) names = fmt::format("-{},{}", option.about().letter, names);
-    const size_t dot = option.about().path.find('.');
-    CLI::Option* const flag =
-        AddFlag(app, names, option.type() == OptionType::kBool ? "" : option.type_name(), HelpLine(option),
-                dot == std::string::npos ? "General" : option.about().path.substr(0, dot));
+    const std::string section = path.contains('.') ? path.substr(0, path.find('.')) : "General";
+    CLI::Option* const flag = AddFlag(app, names, option.type() == OptionType::kBool ? "" : option.type_name(),
+                                      HelpLine(option), main ? "Main options" : section);
     if (option.type() == OptionType::kList) flag->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-    flags.emplace_back(&option, flag);
+    flags->emplace_back(&option, flag);
   }
-  return flags;
 }
 
 std::string Help(const ProgramText& program, CLI::App& app) {
@@ -135,11 +135,13 @@ std::optional<int> LoadOptions(const ProgramText& program, int argc, const char*
   CLI::App app(program.what, program.name);
   app.allow_extras();
   app.set_help_flag();
+  OptionFlags flags;
+  AddFlags(program, *options, /*main=*/true, app, &flags);
   std::vector<CLI::Option*> given;
   for (const ProgramFlag& flag : program_flags) {
     given.push_back(AddFlag(app, flag.names, flag.type, flag.what, kProgramGroup));
   }
-  const auto flags = AddFlags(*options, app);
+  AddFlags(program, *options, /*main=*/false, app, &flags);
   ConfigErrors errors;
   // CLI11 takes the words from the back.
   std::vector<std::string> words =

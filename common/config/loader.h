@@ -45,6 +45,7 @@ struct ProgramText {
   std::vector<ProgramFlag> flags = {};
   // Finds likely mistakes in a valid configuration. May be null.
   std::function<std::vector<std::string>()> warnings = nullptr;
+  std::vector<std::string> main_options = {};  // the paths of the options that --help shows first
 };
 
 // Finds contradictions between options, naming each that has to do with one. Where single values could not be read,
