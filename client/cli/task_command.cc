@@ -74,7 +74,8 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const TaskSelector& ta
   const auto look = [&](const v1::Task& task) {
     notice.Update(task);
     // Nor should somebody who sits and waits have to guess how long.
-    if (context.console.err_is_terminal && task.has_progress() &&
+    const bool advances = task.state() == v1::TASK_STATE_RUNNING || task.state() == v1::TASK_STATE_BLOCKED;
+    if (context.console.err_is_terminal && advances && task.has_progress() &&
         std::exchange(percent, task.progress().percent()) != task.progress().percent()) {
       context.Note(fmt::format("task {} is running: {}", task.task_id(), ProgressText(task.progress())));
     }

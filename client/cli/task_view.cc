@@ -47,6 +47,7 @@ class Story : private Facts {
     Add("task", Paint(task_.task_id(), Style::kBold, color_));
     Add("state", State());
     AddStopFacts(context_, task_, explained, this);
+    AddFailingStep(context_, task_, this);
     text += explained;
     if (explained.empty()) Add("waiting", Paint(Printable(task_.waiting_reason()), Style::kYellow, color_));
     Add("queue", Printable(spec.queue()));
@@ -75,6 +76,11 @@ class Story : private Facts {
       Add("progress", ProgressText(progress) + (progress.has_update_time() ? reported : ""));
     }
     if (!spec.payload().empty()) Add("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
+    const bool done = task_.state() == v1::TASK_STATE_COMPLETED || task_.state() == v1::TASK_STATE_CANCELLED;
+    if (done && !task_.input_kept() && !task_.withheld()) {
+      Add("payload", fmt::format("not kept; to keep future ones: penstock queue update {} --keep-input yes",
+                                 Printable(spec.queue())));
+    }
     if (!task_.checkpoint().empty()) Add("checkpoint", Bytes(task_.checkpoint(), "", "checkpoint"));
     if (IsUnavailableResult(task_.result_content_type())) Add("result", "unavailable; see the task's log");
     if (!task_.result().empty()) Add("result", Bytes(task_.result(), task_.result_content_type(), "result"));
@@ -94,6 +100,7 @@ class Story : private Facts {
     if (!task_.dead_letter_source().empty()) state += ", dead-lettered from " + Printable(task_.dead_letter_source());
     if (!task_.superseded_by().empty()) state += ", superseded by task " + Printable(task_.superseded_by());
     if (task_.has_stop()) state += ", stopped";
+    if (task_.snoozed()) state += ", snoozed";
     if (task_.cancel_requested()) state += ", cancellation requested";
     if (task_.stuck()) state += ", stuck: the attempt was abandoned but its handler still occupies a slot";
     return state;
@@ -200,6 +207,13 @@ Cell NoteOf(const v1::Task& task) {
   if (task.stuck()) return Cell("stuck", Style::kYellow);
   if (task.cancel_requested()) return "cancellation requested";
   if (task.has_stop()) return Cell("stopped: " + task.stop().message(), Style::kYellow);
+  if (task.has_failing_step()) {
+    const v1::StepFailure& failure = task.failing_step();
+    return Cell(
+        "retrying " + (failure.has_error() ? failure.step() + ": " + ErrorLine(failure.error()) : failure.step()),
+        Style::kYellow);
+  }
+  if (task.snoozed()) return "snoozed";
   if (!task.waiting_reason().empty()) return Cell(task.waiting_reason(), Style::kYellow);
   if (task.has_progress()) return Cell(ProgressText(task.progress()));
   if (task.spec().has_parent()) return Cell(StepOfChild(task.spec().parent()), Style::kDim);
@@ -248,6 +262,15 @@ std::string ReasonWord(v1::DeadReason reason) {
 
 std::string ErrorLine(const v1::TaskError& error) {
   return Printable(StripAnsi(error.type().empty() ? error.message() : error.type() + ": " + error.message()));
+}
+
+void AddFailingStep(const CommandContext& context, const v1::Task& task, Facts* facts) {
+  if (!task.has_failing_step()) return;
+  const v1::StepFailure& failure = task.failing_step();
+  std::string text = "step " + Printable(failure.step());
+  if (!failure.task_id().empty()) text += ", task " + Printable(failure.task_id());
+  if (failure.has_error()) text += ": " + ErrorLine(failure.error());
+  facts->Add(task.has_end_time() ? "failing" : "retrying", Paint(text, Style::kYellow, context.Color()));
 }
 
 void AddStopFacts(const CommandContext& context, const v1::Task& task, const std::string& explained, Facts* facts) {
@@ -305,6 +328,7 @@ std::string RenderDeadExplanation(const CommandContext& context, const v1::Task&
   if (!task.attempts().empty() && task.attempts().rbegin()->has_error()) {
     facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
   }
+  AddFailingStep(context, task, &facts);
   facts.Add("parent", ParentText(task.spec()));
   facts.Add("to retry",
             task.is_workflow() ? RetryAdvice(task.task_id(), explain) : "penstock dead redrive " + task.task_id());

@@ -28,6 +28,8 @@ std::string ParentText(const v1::TaskSpec& spec);
 // "40% copying", and how long the rest will take if that can be told.
 std::string ProgressText(const v1::Progress& progress);
 
+// Adds the step that a workflow is retrying, or was retrying when it timed out.
+void AddFailingStep(const CommandContext& context, const v1::Task& task, Facts* facts);
 // Adds where and why a workflow has stopped, if it has. Omits a cause that the lines in `explained` give.
 void AddStopFacts(const CommandContext& context, const v1::Task& task, const std::string& explained, Facts* facts);
 // Lists the task's input and output files.

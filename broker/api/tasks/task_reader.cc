@@ -21,7 +21,8 @@ namespace {
 
 absl::Status NoSuchTask(TaskId task) {
   return absl::NotFoundError("task " + task.ToString() +
-                             " not found; it may have finished and passed its retention period");
+                             " not found; it may have finished and passed its retention period, which ends at once if "
+                             "result_retention is 0");
 }
 
 // Being due is a comparison, not a write: what the store has as scheduled, retryable or blocked is available once its
@@ -57,7 +58,31 @@ void ShortenOldErrors(v1::Task* task) {
   }
 }
 
+// A snooze has no error, so it is always small enough to be stored in the task's record.
+absl::StatusOr<bool> WasSnoozed(const records::TaskRecord& record) {
+  if (record.attempts().empty()) return false;
+  records::AttemptRecord last;
+  RETURN_IF_ERROR(ParseRecord(*record.attempts().rbegin(), &last));
+  return last.outcome() == v1::ATTEMPT_OUTCOME_SNOOZED;
+}
+
+void ShowReportedProgress(const TaskSnapshot& snapshot, v1::Task* out) {
+  if (snapshot.progress_time == 0) return;
+  v1::Progress* progress = out->mutable_progress();
+  progress->set_percent(snapshot.progress_percent);
+  progress->set_text(snapshot.progress_text);
+  SetTimestamp(snapshot.progress_time, progress->mutable_update_time());
+  if (snapshot.progress_remaining >= 0) SetDuration(snapshot.progress_remaining, progress->mutable_remaining());
+}
+
 }  // namespace
+
+void TaskReader::ShowProgress(const records::TaskRecord::Progress& progress, v1::Task* out) const {
+  if (progress.time() == 0) return out->clear_progress();
+  out->mutable_progress()->set_percent(progress.percent());
+  out->mutable_progress()->set_text(progress.text());
+  Show(progress.time(), out->mutable_progress()->mutable_update_time());
+}
 
 void TaskReader::ShowAttempt(const records::AttemptRecord& record, v1::Attempt* out) const {
   out->set_number(static_cast<int32_t>(record.number()));
@@ -170,6 +195,11 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
   Show(record.create_time(), out->mutable_create_time());
   Show(record.run_time(), out->mutable_run_time());
   if (record.run_time() >= flows::kIndefinite || record.run_time() == record.parked_until()) out->clear_run_time();
+  ShowProgress(record.progress(), out);
+  if (state == State::kRetryable) {
+    ASSIGN_OR_RETURN(const bool snoozed, WasSnoozed(record));
+    out->set_snoozed(snoozed);
+  }
   if (record.has_journal() || !record.workflow_summary().empty()) {
     out->set_is_workflow(true);
     RETURN_IF_ERROR(workflows::ShowOverview(*this, task, record, out));
@@ -233,6 +263,8 @@ absl::Status TaskReader::ShowDeadLetter(const records::TaskRecord& record, const
   out->clear_result();
   out->clear_result_content_type();
   out->clear_cancel_reason();
+  out->clear_snoozed();
+  ShowProgress(record.dead_letter().progress(), out);
   auto& attempts = *out->mutable_attempts();
   if (record.has_dead_letter()) {
     const records::TaskRecord::DeadLetter& failure = record.dead_letter();
@@ -382,14 +414,9 @@ void TaskReader::FillRunning(const TaskSnapshot& snapshot, const TaskParts& part
   out->set_cancel_requested(snapshot.cancel_requested);
   out->set_stuck(snapshot.stuck);
   out->set_waiting_reason(snapshot.waiting_reason);
-  if (snapshot.progress_time != 0) {
-    out->mutable_progress()->set_percent(snapshot.progress_percent);
-    out->mutable_progress()->set_text(snapshot.progress_text);
-    SetTimestamp(snapshot.progress_time, out->mutable_progress()->mutable_update_time());
-    if (snapshot.progress_remaining >= 0) {
-      SetDuration(snapshot.progress_remaining, out->mutable_progress()->mutable_remaining());
-    }
-  }
+  out->clear_snoozed();
+  if (!out->is_workflow()) out->clear_progress();  // that of an earlier attempt
+  ShowReportedProgress(snapshot, out);
   if (parts.attempts && snapshot.start_time != 0) {
     v1::Attempt* attempt = out->add_attempts();
     attempt->set_number(static_cast<int32_t>(snapshot.attempt));
@@ -419,6 +446,8 @@ void TaskReader::FillEnd(const TaskSnapshot& snapshot, const TaskParts& parts, v
     out->clear_checkpoint();
   }
   out->clear_stop();
+  out->clear_snoozed();
+  ShowReportedProgress(snapshot, out);
   out->set_state(ToProto(snapshot.state));
   out->set_attempt(static_cast<int32_t>(snapshot.attempt));
   SetTimestamp(snapshot.end_time, out->mutable_end_time());

@@ -101,6 +101,7 @@ class TaskReader {
   absl::StatusOr<std::vector<HistoryAddress>> Finishes(BlockId block);
   void Show(Time stored, google::protobuf::Timestamp* out) const { SetTimestamp(ToWall(stored), out); }
   void ShowAttempt(const records::AttemptRecord& record, v1::Attempt* out) const;
+  void ShowProgress(const records::TaskRecord::Progress& progress, v1::Task* out) const;
   void FillRunning(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out);
   void FillEnd(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out);
   absl::Status FillNames(QueueId queue, TypeId type, uint32_t priority, v1::Task* out);

@@ -195,6 +195,9 @@ absl::StatusOr<RetryWorkflowCommand> ToCommand(const v1::RetryWorkflowRequest& r
   ASSIGN_OR_RETURN(RetryWorkflowCommand command, ToTaskCommand<RetryWorkflowCommand>(request));
   if (!request.from_step().empty()) RETURN_IF_ERROR(CheckStepName(FieldPath("from_step"), request.from_step()));
   command.from_step = request.from_step();
+  if (request.has_failure_time()) {
+    ASSIGN_OR_RETURN(command.failure_time, CheckTime(FieldPath("failure_time"), request.failure_time()));
+  }
   return command;
 }
 
@@ -204,6 +207,8 @@ absl::StatusOr<SignalCommand> ToCommand(const v1::SignalTaskRequest& request, co
   RETURN_IF_ERROR(CheckSignalName(FieldPath("name"), request.name()));
   RETURN_IF_ERROR(CheckValue(FieldPath("value"), request.value(), flows::kMaxSignalBytes, limits));
   RETURN_IF_ERROR(CheckSize(FieldPath("request_id"), request.request_id(), 0, limits.request_id));
+  RETURN_IF_ERROR(CheckSize(FieldPath("step"), request.step(), 0, limits.label));
+  command.step = request.step();
   command.name = request.name();
   command.data = request.value().data();
   command.content_type = request.value().content_type();

@@ -52,8 +52,13 @@ absl::Status ShowOverview(const TaskReader& reader, TaskId task, const records::
   const flows::StepPosition position = flows::PositionOf(*journal);
   out->set_current_step(position.current);
   out->set_previous_step(position.previous);
-  if (IsFinal(static_cast<State>(record.state()))) return absl::OkStatus();
-  if (journal->has_progress()) {
+  const bool finished = IsFinal(static_cast<State>(record.state()));
+  const bool timed_out = finished && record.dead_reason() == v1::DEAD_REASON_TIMED_OUT;
+  if (const auto failing = flows::FailingStepOf(*journal, timed_out); failing && (!finished || timed_out)) {
+    flows::ShowFailure(*failing, out->mutable_failing_step());
+  }
+  if (finished) return absl::OkStatus();
+  if (journal->has_progress() && !out->has_progress()) {
     v1::Progress* progress = out->mutable_progress();
     progress->set_percent(journal->progress().percent());
     progress->set_text(journal->progress().text());

@@ -15,7 +15,6 @@ namespace penstock::broker {
 namespace {
 
 // What is estimated to take longer takes at least so long.
-constexpr Span kRemainingMax = 3'650 * 24 * 60 * kMinute;
 
 // The backoff that follows the running attempt if it fails, within the limit for cooldowns.
 Span CooldownByBackoff(CoreContext& context, Lifecycle& lifecycle, const Lease& lease) {
@@ -35,15 +34,8 @@ Session* Sessions::Find(SessionNumber number) {
 }
 
 const Sessions::Progress* Sessions::ProgressOf(TaskId task) const {
-  auto found = progress_.find(task);
-  return found == progress_.end() ? nullptr : &found->second;
-}
-
-Span Sessions::Progress::Remaining(Time now) const {
-  if (percent <= base_percent || time <= base_time) return -1;
-  const double rest = static_cast<double>(time - base_time) * (100 - percent) / (percent - base_percent);
-  const double left = rest - static_cast<double>(now - time);
-  return static_cast<Span>(std::clamp(left, 0.0, static_cast<double>(kRemainingMax)));
+  const auto found = lifecycle_.progress().find(task);
+  return found == lifecycle_.progress().end() ? nullptr : &found->second;
 }
 
 void Sessions::SetDeadline(Session* session, Span deadline) {
@@ -235,10 +227,7 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
     if (found->second->started && !lease.started) Start(&lease, context_.now.wall);
     if (lease.cancel_requested) welcome.cancelled_tasks.push_back(lease.task);
   }
-  for (TaskId task : not_held) {
-    ForgetProgress(task);
-    TakeBack(session, context_.state.FindLease(task));
-  }
+  for (TaskId task : not_held) TakeBack(session, context_.state.FindLease(task));
   for (const HeldTask& task : command.held_tasks) {
     const Lease* lease = context_.state.FindLease(task.task);
     if (lease == nullptr || lease->session != session->number || lease->token != task.token) {
@@ -303,11 +292,6 @@ bool Sessions::ApplyCallbackOutcome(Session* session, const Lease& lease) {
   return true;
 }
 
-void Sessions::EndProgress(const TaskOutcome& outcome) {
-  const auto ended = progress_.extract(outcome.task);
-  if (ended && outcome.steps != nullptr) keep_progress_(outcome.task, ended.mapped());
-}
-
 void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, SessionMessage& message) {
   Lease* lease = CurrentLease(*session, reported.task, reported.token, message);
   if (lease == nullptr) return;
@@ -332,7 +316,6 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
     tally.run.Add(outcome.run_duration);
     observer_.TaskRan(*lease, outcome.run_duration);
   }
-  if (!progress_.empty()) EndProgress(outcome);
   if (outcome.cool != CoolScope::kNone) {
     const Span duration = outcome.delay ? *outcome.delay : CooldownByBackoff(context_, lifecycle_, *lease);
     observer_.HandlerCools(*lease, outcome.cool, context_.now.wall + duration, &message);
@@ -423,7 +406,7 @@ void Sessions::CompleteAndEnqueue(Lease* lease, const Session& session, const Ta
 void Sessions::ApplyProgress(Session* session, const ProgressReport& report, SessionMessage& message) {
   Lease* lease = CurrentLease(*session, report.task, report.token, message);
   if (lease == nullptr) return;
-  auto [found, first] = progress_.try_emplace(report.task);
+  auto [found, first] = lifecycle_.progress().try_emplace(report.task);
   Progress& progress = found->second;
   if (first) {
     const bool resumed = lifecycle_.HasCheckpoint(*lease);
@@ -565,7 +548,6 @@ void Sessions::TellLeaseLost(const Session& session, const Lease& lease) {
 
 void Sessions::TimeOut(Session* session, Lease* lease, Time start) {
   TellLeaseLost(*session, *lease);
-  ForgetProgress(lease->task);
   session->hung_since = std::min(session->hung_since, context_.now.wall);
   if (!ApplyCallbackOutcome(session, *lease)) {
     if (!lease->started) Start(lease, start);
@@ -578,7 +560,6 @@ void Sessions::TimeOut(Session* session, Lease* lease, Time start) {
 
 void Sessions::Recall(Session* session, Lease* lease) {
   TellLeaseLost(*session, *lease);
-  ForgetProgress(lease->task);
   TakeBack(session, lease);
   observer_.SessionChanged(session);
 }
@@ -611,7 +592,6 @@ void Sessions::End(Session* session, bool goodbye) {
     const uint32_t index = context_.state.LeasesOf(session->number).first;
     if (index == kNoLease) break;
     Lease* lease = &context_.state.LeaseAt(index);
-    ForgetProgress(lease->task);
     if (goodbye) {
       TakeBack(session, lease);
     } else if (!ApplyCallbackOutcome(session, *lease)) {

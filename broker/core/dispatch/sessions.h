@@ -185,7 +185,6 @@ class Sessions {
   void SetStuckTasks(Session* session, std::vector<TaskId> tasks);
   // The lease if it is the session's current one; otherwise null, and the refusal is noted.
   Lease* CurrentLease(const Session& session, TaskId task, FencingToken token, SessionMessage& message);
-  void EndProgress(const TaskOutcome& outcome);
   // The worker has begun to run it.
   void Start(Lease* lease, Time start_time);
   // It was started: how long it had waited.
@@ -196,23 +195,9 @@ class Sessions {
   void CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& reported, SessionMessage& message);
 
  public:
-  // Progress of running tasks, which lives no longer than they run.
-  struct Progress {
-    double percent = 0;
-    std::string text;
-    Time time = 0;
-    // From where its pace is counted: its start, or, when it went on from a checkpoint, its first report.
-    double base_percent = 0;
-    Time base_time = 0;
-
-    // How long the rest takes if it goes on as it went; -1: nobody can tell.
-    Span Remaining(Time now) const;
-  };
+  using Progress = RunProgress;
+  // Null if the running task has reported none.
   const Progress* ProgressOf(TaskId task) const;
-  void ForgetProgress(TaskId task) { progress_.erase(task); }
-  // Receives the last progress of a handler that suspends.
-  using KeepProgress = std::function<void(TaskId, const Progress&)>;
-  void set_keep_progress(KeepProgress keep) { keep_progress_ = std::move(keep); }
 
  private:
   CoreContext& context_;
@@ -224,12 +209,10 @@ class Sessions {
   costs::Ledger& cost_ledger_;
   FindCallbackOutcome find_callback_outcome_;
   CompleteWithFollowUps complete_with_follow_ups_;
-  KeepProgress keep_progress_;
   absl::btree_map<SessionNumber, std::unique_ptr<Session>> sessions_;
   absl::flat_hash_map<std::string, Session*> by_id_;
   absl::flat_hash_map<Ticket, Session*> by_stream_;
   absl::btree_set<std::pair<Span, SessionNumber>> deadlines_;
-  absl::flat_hash_map<TaskId, Progress> progress_;
   Span unanswered_redelivery_ = 0;  // elapsed time; see MayBeDown
   tenancy::SharedLimit count_limit_{context_, context_.options.max_sessions};
   send_budget::Budget budget_{context_.options.send_budget_bytes};

@@ -6,6 +6,7 @@
 #include "broker/core/erasure/relations.h"
 #include "broker/core/files/task_files.h"
 #include "broker/core/flows/compensation.h"
+#include "broker/core/flows/failures.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/key_deadlock.h"
 #include "broker/core/quota/enforce.h"
@@ -192,7 +193,7 @@ absl::Status CountChild(Env& env, Flow* flow, TaskId child, const ParentLink& li
     } else {
       env.FailStep(flow, step, end.type, end.data);
     }
-    return absl::OkStatus();
+    return EndChildRetrying(env, *flow, step, nullptr, child, link.index, end);
   }
   if (link.index >= step->children()) return absl::OkStatus();
   ASSIGN_OR_RETURN(ChildPage * page, env.journals.ChangePage(flow, *step, link.index));
@@ -221,7 +222,7 @@ absl::Status CountChild(Env& env, Flow* flow, TaskId child, const ParentLink& li
     }
   }
   env.SettleMap(flow, step);
-  return absl::OkStatus();
+  return EndChildRetrying(env, *flow, step, page, child, link.index, end);
 }
 
 void StopStep(Env& env, Flow* flow, StepRecord* step) {

@@ -54,6 +54,7 @@ void Env::StartStep(Flow* flow, StepRecord* step) {
   step->clear_error_message();
   step->clear_cancelling();
   step->clear_cancel_offset();
+  if (step->retrying() == 0) step->clear_last_failure();
   journals.Changed(flow);
 }
 

@@ -8,10 +8,12 @@
 #include "broker/core/flows/cleanup.h"
 #include "broker/core/flows/compensation.h"
 #include "broker/core/flows/deferred.h"
+#include "broker/core/flows/failures.h"
 #include "broker/core/flows/graph_inputs.h"
 #include "broker/core/flows/graph_runner.h"
 #include "broker/core/flows/handler_steps.h"
 #include "broker/core/flows/map_progress.h"
+#include "broker/core/flows/position.h"
 #include "broker/core/flows/retry.h"
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/signal_with_start.h"
@@ -133,6 +135,10 @@ void Flows::ChildEnded(TaskId child, const ParentLink& parent, const ChildEnd& e
   if (step != nullptr && PassedProgressMark(*step)) progressed_.insert(task);
 }
 
+void Flows::ChildRunEnded(TaskId child, const ParentLink& parent, const ErrorText* error) {
+  Check(TaskId(parent.task), SetChildRetrying(env_, child, parent, error));
+}
+
 bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result,
                      std::string_view content_type, records::TaskRecord* record) {
   record->clear_ending();
@@ -176,6 +182,7 @@ void Flows::AttemptEnded(TaskId task, records::TaskRecord* record) {
   const auto flow = env_.journals.Load(task);
   if (!Check(task, flow.status())) return;
   DropCallback(env_, *flow, record);
+  ClearAttemptFailures(env_, *flow);
   ForgetUnhandledFailures(env_, *flow, FencingToken());
   // A task whose first step has only failed is no workflow, so it can move to a dead-letter queue.
   const auto& steps = (*flow)->journal.steps();
@@ -198,7 +205,13 @@ void Flows::GraphTaken(TaskId task, bool has_journal) {
 }
 
 absl::StatusOr<Time> Flows::Await(TaskId task, const std::vector<std::string>& steps) {
-  return AwaitSteps(env_, task, steps);
+  ASSIGN_OR_RETURN(const Time due, AwaitSteps(env_, task, steps));
+  ASSIGN_OR_RETURN(Flow * flow, env_.journals.Load(task));
+  ClearAttemptFailures(env_, flow);
+  if (flow->definition->depth > 0 && FailingStepOf(flow->journal, /*timed_out=*/false)) {
+    env_.work.Add(task);  // to tell its parent
+  }
+  return due;
 }
 
 StopReason Flows::Stop(const Lease& lease, StopReason reported) {
@@ -224,16 +237,6 @@ std::shared_ptr<const std::string> Flows::FirstStep(const Lease& lease) {
     if (IsRequired(step)) return std::make_shared<const std::string>(step.name());
   }
   return nullptr;
-}
-
-void Flows::KeepProgress(TaskId task, double percent, const std::string& text, Time time) {
-  const auto flow = env_.journals.Load(task);
-  if (!Check(task, flow.status()) || (*flow)->journal.steps().empty()) return;
-  records::JournalRecord::Progress* progress = (*flow)->journal.mutable_progress();
-  progress->set_percent(percent);
-  progress->set_text(text);
-  progress->set_time(time);
-  env_.journals.Changed(*flow);
 }
 
 bool Flows::Tick() {
@@ -275,6 +278,9 @@ absl::Status Flows::Advance(const WorkList::Item& item) {
   if (!task->blocked() || purged || env_.context.state.FindLease(item.task) != nullptr) return absl::OkStatus();
   RETURN_IF_ERROR(env_.Define(*task).status());
   env_.Spend(flow->journal.steps_size() / 8, task->spec().size() / 8);
+  if (const ParentLink& parent = task->extras().parent; parent.task != 0) {
+    Check(TaskId(parent.task), ReportFailingStep(env_, *flow, parent));
+  }
   return AdvanceBlocked(flow, *task);
 }
 

@@ -30,8 +30,6 @@ class Flows final : public Lifecycle::Workflows, public Enqueuer::Signals {
   std::set<TaskId> TakeProgressed() { return std::exchange(progressed_, {}); }
   // At the end of each batch.
   void Flush();
-  // Stores the last progress report of a handler that is about to suspend.
-  void KeepProgress(TaskId task, double percent, const std::string& text, Time time);
 
   void Apply(const GetStepsCommand& command);
   void Apply(const ListChildrenCommand& command);
@@ -42,6 +40,7 @@ class Flows final : public Lifecycle::Workflows, public Enqueuer::Signals {
   void Apply(const FinishCallbackCommand& command);
 
   void ChildEnded(TaskId child, const ParentLink& parent, const ChildEnd& end) override;
+  void ChildRunEnded(TaskId child, const ParentLink& parent, const ErrorText* error) override;
   bool DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result, std::string_view content_type,
                 records::TaskRecord* record) override;
   void AttemptEnded(TaskId task, records::TaskRecord* record) override;

@@ -91,6 +91,7 @@ std::string WriteEntries(CoreContext& context, Flow* flow) {
   records::JournalRecord& journal = flow->journal;
   journal.clear_current_step();
   journal.clear_previous_step();
+  journal.clear_failing_step();
   UpdateMapProgress(&journal, context.now.wall);
   if (journal.entry_owner() == 0) {
     std::string whole = journal.SerializeAsString();
@@ -102,6 +103,9 @@ std::string WriteEntries(CoreContext& context, Flow* flow) {
   const StepPosition position = PositionOf(journal);
   journal.set_current_step(position.current);
   journal.set_previous_step(position.previous);
+  // The task's record may not be final yet, so readers check why the workflow is dead.
+  if (auto failing = FailingStepOf(journal, /*timed_out=*/flow->AllStepsEnded()))
+    *journal.mutable_failing_step() = *std::move(failing);
   records::JournalRecord entries;
   const auto swap_entries = [&] {
     journal.mutable_steps()->Swap(entries.mutable_steps());

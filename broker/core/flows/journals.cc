@@ -34,7 +34,10 @@ absl::StatusOr<ChildPage> ChildPage::Decode(std::string_view key, std::string_vi
   ChildPage page{{}, record.states(), record.chunks(), {}, true};
   uint64_t id = 0;
   for (const int64_t delta : record.id_deltas()) page.ids.emplace_back(id += static_cast<uint64_t>(delta));
-  if (page.ids.size() != page.states.size()) return absl::DataLossError("a page of children is corrupt");
+  page.retrying.insert(record.retrying().begin(), record.retrying().end());
+  if (page.ids.size() != page.states.size() || (!page.retrying.empty() && *page.retrying.rbegin() >= page.ids.size())) {
+    return absl::DataLossError("a page of children is corrupt");
+  }
   return page;
 }
 
@@ -45,6 +48,7 @@ records::ChildPageRecord ChildPage::Encode() const {
     record.add_id_deltas(static_cast<int64_t>(id.value() - std::exchange(previous, id.value())));
   record.set_states(states);
   record.set_chunks(chunks);
+  record.mutable_retrying()->Add(retrying.begin(), retrying.end());
   return record;
 }
 

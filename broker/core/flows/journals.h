@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -69,6 +70,7 @@ struct ChildPage {
   uint32_t chunks = 0;
   records::ResultChunkRecord ended;  // in this batch
   bool stored = false;
+  std::set<uint32_t> retrying = {};  // positions in this page
 
   static absl::StatusOr<ChildPage> Decode(std::string_view key, std::string_view value);
   records::ChildPageRecord Encode() const;

@@ -189,6 +189,10 @@ absl::Status PrepareRedrive(Env& env, const StoredTask& task) {
 absl::StatusOr<v1::RetryWorkflowResponse> RetryWorkflow(Env& env, const RetryWorkflowCommand& command) {
   ASSIGN_OR_RETURN(StoredTask task, env.lifecycle.LoadUnfinished(command.task));
   if (!IsDead(task) && !task.stopped()) return absl::FailedPreconditionError("the task is not dead or stopped");
+  const Time failed = IsDead(task) ? task.record->end_time() : task.record->stop().time();
+  if (failed + env.context.clock.offset > command.failure_time) {
+    return absl::FailedPreconditionError("the workflow has been retried and has failed again; review the new failure");
+  }
   ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
   StepRecord* from = flow->FindStep(command.from_step);
   if (from == nullptr && !command.from_step.empty()) {

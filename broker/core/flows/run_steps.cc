@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "broker/core/dispatch/meters.h"
 #include "broker/core/flows/child_task.h"
@@ -177,13 +178,27 @@ bool IsUnhandledFailure(const StepRecord& step, FencingToken current) {
   return step.failure_token() != 0 && step.failure_token() != current.value();
 }
 
+void ClearAttemptFailures(Env& env, Flow* flow) {
+  for (StepRecord& step : *flow->journal.mutable_steps()) {
+    if (step.kind() != v1::STEP_KIND_RUN || !step.has_last_failure()) continue;
+    step.clear_last_failure();
+    env.journals.Changed(flow);
+  }
+}
+
 void ForgetUnhandledFailures(Env& env, Flow* flow, FencingToken current) {
   for (StepRecord& step : *flow->journal.mutable_steps()) {
     if (step.once_token() != 0 && step.once_token() != current.value() && !HasEnded(step)) {
       FailInterruptedStep(env, flow, &step);
     }
     if (!IsUnhandledFailure(step, current)) continue;
+    records::StepFailureRecord failure;
+    failure.set_error_type(step.error_type());
+    failure.set_error_message(step.error_message());
+    failure.set_start_time(step.start_time());
+    failure.set_end_time(step.end_time());
     ResetStep(flow, &step);
+    *step.mutable_last_failure() = std::move(failure);
     env.journals.Changed(flow);
     env.work.Add(flow->id);
   }

@@ -16,6 +16,8 @@ absl::Status CheckStart(Env& env, const Lease& lease, const StepRecord* step, co
 bool StartBody(Env& env, Flow* flow, StepRecord* step, Lease* lease, const v1::ApplyStepRequest::Start& start);
 // Whether ForgetUnhandledFailures resets the step.
 bool IsUnhandledFailure(const StepRecord& step, FencingToken current);
+// Removes what ForgetUnhandledFailures has kept for display, once a later run has ended.
+void ClearAttemptFailures(Env& env, Flow* flow);
 // Makes the steps pending that failed under another lease than `current`, unless their failure is to stay.
 // Also fails the steps that may start only once, and have started under such a lease.
 void ForgetUnhandledFailures(Env& env, Flow* flow, FencingToken current);

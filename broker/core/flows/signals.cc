@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "broker/core/flows/cleanup.h"
 #include "broker/core/flows/history.h"
+#include "broker/core/flows/views.h"
 #include "broker/core/lookup/key_queries.h"
 #include "broker/core/quota/enforce.h"
 #include "common/status_details.h"
@@ -57,12 +59,50 @@ absl::Status CheckGraphWaits(const Flow& flow, const std::string& name) {
                                                    name, hint));
 }
 
+// Whether `other` would take a signal that is meant for `step`. Both are unfinished waits for the same name.
+bool TakesSignalFirst(const Flow& flow, const StepRecord& other, const StepRecord& step, bool is_earlier) {
+  // A running step of a graph receives its signal directly. For a pending one, the signal is buffered.
+  if (flow.definition->graph) return IsPending(step);
+  if (!IsRunning(other) || other.unused()) return false;
+  return step.unused() || std::tuple(other.secondary(), !is_earlier) < std::tuple(step.secondary(), true);
+}
+
+// FailedPrecondition unless the step that the command names would receive the signal.
+absl::Status CheckReceivingStep(const Flow& flow, const SignalCommand& command) {
+  records::JournalRecord unstarted;
+  const bool is_graph = flow.definition->graph.has_value();
+  if (is_graph && flow.journal.steps().empty()) AddGraphSteps(flow.definition->spec.workflow(), &unstarted);
+  const auto& steps = flow.journal.steps().empty() ? unstarted.steps() : flow.journal.steps();
+  const auto refuse = [&](std::string_view why) {
+    return absl::FailedPreconditionError(fmt::format("step {} {}", command.step, why));
+  };
+  const auto is_wait = [&](const StepRecord& each) {
+    return each.kind() == v1::STEP_KIND_SIGNAL && each.type() == command.name;
+  };
+  const auto step = std::ranges::find(steps, command.step, &StepRecord::name);
+  if (step == steps.end()) return absl::NotFoundError(fmt::format("the task has no step {}", command.step));
+  if (!is_wait(*step)) return refuse("does not wait for signal " + command.name);
+  if (HasEnded(*step)) return refuse("is no longer waiting for signal " + command.name);
+  if (std::ranges::contains(flow.journal.signals(), command.name, &records::JournalRecord::Signal::name)) {
+    return refuse(fmt::format("already has an unread signal {}", command.name));
+  }
+  for (auto other = steps.begin(); other != steps.end(); ++other) {
+    if (other == step || !is_wait(*other) || HasEnded(*other)) continue;
+    if (TakesSignalFirst(flow, *other, *step, other < step)) {
+      return refuse(
+          fmt::format("may not receive signal {} now, because step {} also waits for it", command.name, other->name()));
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command, tenancy::ProducerChanges* changes) {
   ASSIGN_OR_RETURN(const TaskId id, FindReceiver(env, command));
   ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.LoadUnfinished(id));
   if (env.lifecycle.WasPurged(id)) return absl::NotFoundError("the task was purged");
   if (!env.lifecycle.Unfinished(id)) return absl::FailedPreconditionError("the task is finished");
   ASSIGN_OR_RETURN(Flow * flow, PrepareForSignal(env, task));
+  if (!command.step.empty()) RETURN_IF_ERROR(CheckReceivingStep(*flow, command));
   if (flow->definition->graph) {
     RETURN_IF_ERROR(CheckGraphWaits(*flow, command.name));
   } else if (flow->journal.has_ending()) {
@@ -79,7 +119,7 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command, tenan
   signal.set_sender(command.sender);
   signal.mutable_value()->set_data(command.data);
   signal.mutable_value()->set_content_type(command.content_type);
-  RETURN_IF_ERROR(ReceiveSignal(env, task, flow, std::move(signal), changes));
+  RETURN_IF_ERROR(ReceiveSignal(env, task, flow, std::move(signal), changes, command.step));
   return id;
 }
 
@@ -112,7 +152,7 @@ absl::Status CheckUnreadSignals(int count) {
 }
 
 absl::Status ReceiveSignal(Env& env, const StoredTask& task, Flow* flow, records::JournalRecord::Signal signal,
-                           tenancy::ProducerChanges* changes) {
+                           tenancy::ProducerChanges* changes, std::string_view step) {
   RETURN_IF_ERROR(env.lifecycle.NoteJournal(task));
   signal.set_send_time(env.now());
   AppendSignal(env, flow, signal);
@@ -120,6 +160,8 @@ absl::Status ReceiveSignal(Env& env, const StoredTask& task, Flow* flow, records
     changes->push_back({tenancy::ProducerChange::Kind::kSignal, env.context.state.FindQueue(task.lane.queue)->name,
                         task.id, signal.name(), env.enqueuer.producers().OwnerOf(task.id)});
   }
+  // The history of a handler decides which of its steps takes a signal.
+  if (StepRecord* first = flow->definition->graph ? flow->FindStep(step) : nullptr) ResolveWait(env, flow, first);
   ResolveWaits(env, flow);
   env.work.Add(task.id);
   return absl::OkStatus();

@@ -22,9 +22,9 @@ absl::StatusOr<Flow*> PrepareForSignal(Env& env, const StoredTask& task);
 bool AwaitsSignal(const Flow& flow, const std::string& name);
 // ResourceExhausted unless a task with `count` unread signals can buffer another.
 absl::Status CheckUnreadSignals(int count);
-// Stores a signal that is sent now, and records it in `changes` unless that is null.
+// Stores a signal that is sent now, and records it in `changes` unless that is null. In a graph, `step` goes first.
 absl::Status ReceiveSignal(Env& env, const StoredTask& task, Flow* flow, records::JournalRecord::Signal signal,
-                           tenancy::ProducerChanges* changes);
+                           tenancy::ProducerChanges* changes, std::string_view step = {});
 // The position of the oldest unread signal that the step could take.
 std::optional<int> FindSignal(const Flow& flow, const StepRecord& step);
 void TakeSignal(Env& env, Flow* flow, StepRecord* step, int position);

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/flows/position.h"
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/select.h"
 #include "broker/core/flows/values.h"
@@ -113,6 +114,17 @@ absl::StatusOr<v1::GetWorkflowResponse> ShowFinished(Env& env, const records::Ta
   return workflow;
 }
 
+// The journal has reset the step, so that the next attempt runs it again. Operators see it as it ended.
+void ShowFailedPlaceholder(const Env& env, const StepRecord& step, v1::Step* out) {
+  const records::StepFailureRecord& failure = step.last_failure();
+  out->set_state(IsPending(step) ? v1::STEP_STATE_RUNNING : v1::STEP_STATE_FAILED);
+  ShowTime(env, failure.start_time(), out->mutable_start_time());
+  if (IsPending(step)) return;
+  ShowTime(env, failure.end_time(), out->mutable_end_time());
+  *out->mutable_error() = out->last_failure().error();
+  out->clear_last_failure();
+}
+
 }  // namespace
 
 void AddGraphSteps(const v1::Workflow& workflow, records::JournalRecord* journal) {
@@ -167,9 +179,12 @@ v1::GetWorkflowResponse ShowWorkflow(const Env& env, const Flow& flow, bool fini
   response.set_ending(static_cast<v1::TaskState>(flow.journal.ending().state()));
   for (int i = 0; i < journal.steps_size(); ++i) {
     const StepRecord& record = journal.steps(i);
-    if (IsPlaceholder(record)) continue;
+    if (IsPlaceholder(record) && (finished || !record.has_last_failure())) continue;
     v1::Step* step = response.add_steps();
     ShowStep(env, flow, record, step);
+    step->set_retrying(RetryingCount(record));
+    if (const auto failure = LastFailureOf(record)) ShowFailure(*failure, step->mutable_last_failure());
+    if (IsPlaceholder(record)) ShowFailedPlaceholder(env, record, step);
     if (IsRegistered(record) && !finished) {
       step->set_state(v1::STEP_STATE_PENDING);
       step->clear_end_time();

@@ -252,7 +252,6 @@ bool Leases::EnforceCancellation(TaskId task) {
   Lease* lease = context_.state.FindLease(task);
   if (lease == nullptr || !lease->pulled || !lease->cancel_requested) return false;
   const Session* poller = sessions_.Find(lease->session);
-  sessions_.ForgetProgress(task);
   lifecycle_.FinishCancelled(lease, WorkerNameOf(poller), /*reported=*/false);
   context_.effects.needs_sync = true;
   return true;
@@ -272,7 +271,6 @@ absl::Status Leases::Revoke(Lease* lease, bool force) {
         "the task is running; if its consumer has crashed, end the lease with penstock task retry --force");
   }
   const Session* poller = sessions_.Find(lease->session);
-  sessions_.ForgetProgress(lease->task);
   lifecycle_.RevokeLease(lease, WorkerNameOf(poller), poller != nullptr && poller->sqs);
   return absl::OkStatus();
 }
@@ -288,7 +286,6 @@ void Leases::Expire(Lease* lease) {
   } else if (terms.deadline >= terms.limit) {
     error = {"timeout", "the task exceeded its run timeout", ""};
   }
-  sessions_.ForgetProgress(lease->task);
   lifecycle_.ExpireLease(lease, WorkerNameOf(poller), error, sqs, sessions_.CountOutcome(*lease, &error));
 }
 
@@ -316,10 +313,7 @@ bool Leases::Tick() {
   return next_deadline() > context_.now.wall;
 }
 
-void Leases::Recall(TaskId task) {
-  sessions_.ForgetProgress(task);
-  lifecycle_.Recall(context_.state.FindLease(task));
-}
+void Leases::Recall(TaskId task) { lifecycle_.Recall(context_.state.FindLease(task)); }
 
 void Leases::Apply(const AbandonCommand& command) {
   for (TaskId task : command.tasks) {
@@ -338,7 +332,6 @@ void Leases::Prepare(const QueueCommand& command) {
   context_.Promise(*queue);
   while (table().CountOf(queue->id) > 0) {
     const TaskId task = table().by_position().lower_bound({queue->id, SessionNumber(), FencingToken()})->second;
-    sessions_.ForgetProgress(task);
     lifecycle_.RecallForPurge(context_.state.FindLease(task));
   }
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/conditions/failures.h"
 #include "broker/core/files/task_files.h"
 #include "broker/core/tenancy/producers.h"
 #include "broker/core/usage/slots.h"
@@ -230,7 +231,7 @@ void Lifecycle::DropChange(TaskId task, QueueId queue) {
 }
 
 void Lifecycle::NotifyWatchers(TaskId task, State state, uint32_t attempt, std::string_view result,
-                               std::string_view content_type) {
+                               std::string_view content_type, const records::TaskRecord* record) {
   if (!watchers_.Watched(task)) return;
   TaskSnapshot snapshot;
   snapshot.task = task;
@@ -243,6 +244,12 @@ void Lifecycle::NotifyWatchers(TaskId task, State state, uint32_t attempt, std::
     snapshot.end_time = context_.now.wall;
     snapshot.shared_result = std::make_shared<const std::string>(result);
     snapshot.result_content_type = content_type;
+    // A task without retention is gone before its watchers read it.
+    if (record != nullptr) {
+      snapshot.progress_percent = record->progress().percent();
+      snapshot.progress_text = record->progress().text();
+      snapshot.progress_time = record->progress().time();
+    }
     if (const BlockState* block = context_.state.FindBlock(BlockId(task.block())); block != nullptr) {
       snapshot.finishes = block->finishes.ToVector();
     }
@@ -288,6 +295,7 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
     const bool keeps = dead && had_turn && queue->settings.dead_blocks_key;
     keeps ? context_.state.PutHold(lane, KeyHold{task}) : context_.state.RemoveHold(lane, task);
   }
+  context_.schedule_runs.Ended(task, end.state, end.reason);
   const bool ran = end.lease != nullptr;
   if (ran) {
     context_.state.Count(queue, Counter::kRunning, -1);
@@ -308,10 +316,16 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
                                                           : Counter::kCompletedTotal,
                          1);
     stats::Tally& tally = context_.stats.Of(queue, end.type);
-    ++(dead ? tally.dead : end.state == State::kCancelled ? tally.cancelled : tally.completed);
+    if (end.state == State::kCompleted) {
+      ++tally.completed;
+      if (!queue->recent.failures.empty()) conditions::NoteSuccess(context_, queue, end.type);
+    } else {
+      ++(dead ? tally.dead : tally.cancelled);
+      if (dead) queue->recent.death_time = context_.now.wall;
+    }
     if (watchers_.anybody()) {
       const bool failed = end.record != nullptr && IsDeadLetter(*end.record, queue->name);
-      NotifyWatchers(task, failed ? State::kDead : *end.state, end.attempt, end.result, end.content_type);
+      NotifyWatchers(task, failed ? State::kDead : *end.state, end.attempt, end.result, end.content_type, end.record);
     }
     if (watchers_.subscribed()) NotifySubscribers(*queue, end.type, task, *end.state, end.attempt, end.reason);
     if (queue->settings.events.enabled()) EmitEvent(task, *queue, *end.state, end);

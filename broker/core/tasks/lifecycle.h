@@ -16,6 +16,7 @@
 #include "broker/core/stuck/table.h"
 #include "broker/core/tasks/attempt_end.h"
 #include "broker/core/tasks/place.h"
+#include "broker/core/tasks/run_progress.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/core/tasks/watchers.h"
 #include "broker/model/breaker.h"
@@ -88,6 +89,8 @@ class Lifecycle {
       bool has_files = false;  // it may have outputs
     };
     virtual void ChildEnded(TaskId child, const flows::ParentLink& parent, const ChildEnd& end) = 0;
+    // A run of the child has failed, or has paused without a failure if `error` is null.
+    virtual void ChildRunEnded(TaskId child, const flows::ParentLink& parent, const ErrorText* error) = 0;
     // The task is about to end. True: it must be blocked until its children have ended.
     virtual bool DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result,
                           std::string_view content_type, records::TaskRecord* record) = 0;
@@ -114,6 +117,8 @@ class Lifecycle {
   void set_files(files::TaskFiles* task_files) { files_ = task_files; }
   files::TaskFiles& files() { return *files_; }
   events::Emitter& emitter() { return emitter_; }
+  // By running task. The end of an attempt moves its entry into the task's record.
+  absl::flat_hash_map<TaskId, RunProgress>& progress() { return progress_; }
   dead_hooks::Notifier& dead_hooks() { return dead_hooks_; }
   using AdmitDeadLetter = std::function<absl::Status(const Place& place, uint64_t bytes)>;
   void set_admit_dead_letter(AdmitDeadLetter admit) { admit_dead_letter_ = std::move(admit); }
@@ -411,7 +416,9 @@ class Lifecycle {
   void MakeExceptional(Lease* lease, records::TaskRecord* record);
   // Every attempt ends here, except a plain completion, which has no record. Updates `record`, the suspicion, the
   // callback and the counters. The caller then stores the record by returning or finishing the task.
-  void EndAttempt(const Lease& lease, const AttemptEnd& end, records::TaskRecord* record);
+  void EndAttempt(Lease& lease, const AttemptEnd& end, records::TaskRecord* record);
+  void KeepProgress(const Lease& lease, records::TaskRecord* record);
+  void ReportRunToParent(Lease& lease, const AttemptEnd& end);
   void AddAttempt(const Lease& lease, std::string_view worker, int outcome, const ErrorText& error,
                   records::TaskRecord* record);
   // Stores it on its own.
@@ -485,7 +492,7 @@ class Lifecycle {
   // The same, and what the task was changed to goes.
   void DropChange(TaskId task, QueueId queue);
   void NotifyWatchers(TaskId task, State state, uint32_t attempt, std::string_view result = {},
-                      std::string_view content_type = {});
+                      std::string_view content_type = {}, const records::TaskRecord* record = nullptr);
   // A task finished; for those who subscribed to its queue.
   void NotifySubscribers(const QueueState& queue, TypeId type, TaskId task, State state, uint32_t attempt,
                          DeadReason reason);
@@ -535,6 +542,7 @@ class Lifecycle {
   events::Emitter emitter_{context_};
   dead_hooks::Notifier dead_hooks_{context_, *this};
   stuck::Table stuck_table_;
+  absl::flat_hash_map<TaskId, RunProgress> progress_;
   // Parked successors by predecessor. After a restart, they wait for their next check.
   absl::flat_hash_map<TaskId, TaskId> successors_of_stuck_;
 };

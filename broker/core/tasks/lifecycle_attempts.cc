@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/core/conditions/failures.h"
 #include "broker/core/files/task_files.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
@@ -77,7 +78,7 @@ bool RefundAttempt(const RetryPolicy& policy, records::TaskRecord* record) {
 
 }  // namespace
 
-void Lifecycle::EndAttempt(const Lease& lease, const AttemptEnd& end, records::TaskRecord* record) {
+void Lifecycle::EndAttempt(Lease& lease, const AttemptEnd& end, records::TaskRecord* record) {
   const AttemptRule rule = RuleFor(end.kind, lease.started);
   QueueState* queue = context_.state.FindQueue(lease.queue);
   context_.Promise(*queue);
@@ -86,6 +87,8 @@ void Lifecycle::EndAttempt(const Lease& lease, const AttemptEnd& end, records::T
   if (end.reported) record->set_last_token(lease.token.value());
   if (end.reported && rule.clears_suspicion) quarantine::ClearSuspicion(record);
   if (rule.outcome != v1::ATTEMPT_OUTCOME_UNSPECIFIED) AddAttempt(lease, end.worker, rule.outcome, end.error, record);
+  KeepProgress(lease, record);
+  ReportRunToParent(lease, end);
   if (record->has_stop() && !KeepsStop(end.kind, lease.started)) ClearStop(record);
   if (record->has_steps()) workflows_->LeaseChanged(lease.task);
   if (rule.closes_callback && record->has_steps()) workflows_->AttemptEnded(lease.task, record);
@@ -96,10 +99,34 @@ void Lifecycle::EndAttempt(const Lease& lease, const AttemptEnd& end, records::T
   if (record->has_files()) {
     files_->attachments().AttemptEnded(lease, end.kind == AttemptEnd::kCompleted, record->files());
   }
+  if (rule.counts_failure || end.kind == AttemptEnd::kGraphFailed) {
+    context_.schedule_runs.AttemptFailed(lease.task, queue->name, end.error);
+  }
   if (!rule.counts_failure) return;
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++context_.stats.Of(queue, lease.type).failed;
+  conditions::NoteFailure(context_, queue, lease.type, lease.task);
   if (rule.outcome == v1::ATTEMPT_OUTCOME_LOST) ++queue->times.attempts_lost;
+}
+
+void Lifecycle::KeepProgress(const Lease& lease, records::TaskRecord* record) {
+  auto entry = progress_.extract(lease.task);
+  // A checkpoint arrives as a report, even if the handler has reported no progress.
+  if (entry && (entry.mapped().percent > 0 || !entry.mapped().text.empty())) {
+    records::TaskRecord::Progress* kept = record->mutable_progress();
+    kept->set_percent(entry.mapped().percent);
+    kept->set_text(std::move(entry.mapped().text));
+    kept->set_time(entry.mapped().time);
+  } else if (lease.started && !record->has_steps()) {
+    record->clear_progress();
+  }
+}
+
+void Lifecycle::ReportRunToParent(Lease& lease, const AttemptEnd& end) {
+  const bool failed = end.kind == AttemptEnd::kFailed || end.kind == AttemptEnd::kLost;
+  if (!failed && end.kind != AttemptEnd::kSnoozed && end.kind != AttemptEnd::kSuspended) return;
+  LoadDetails(&lease);
+  if (lease.parent.task != 0) workflows_->ChildRunEnded(lease.task, lease.parent, failed ? &end.error : nullptr);
 }
 
 void Lifecycle::RejectUndelivered(const StoredTask& task, const ErrorText& error) {

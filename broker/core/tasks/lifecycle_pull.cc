@@ -56,6 +56,7 @@ void Lifecycle::Recall(Lease* lease) {
 
 void Lifecycle::RecallForPurge(Lease* lease) {
   if (lease->cancel_requested) return FinishCancelled(lease, "", false);
+  progress_.erase(lease->task);
   Return(lease, /*stored=*/nullptr, TakeRecord(*lease), context_.now.wall, TimerKind::kReturned);
 }
 

@@ -51,7 +51,9 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
   context_.Promise(*queue);
   LoadDetails(lease);
   const bool may_return_input = lease->has_files && !files::FindFileIds(result).empty();
-  if (!lease->exceptional && !may_return_input && !lease->keep_input.value_or(queue->settings.keep_input)) {
+  const bool has_progress = !progress_.empty() && progress_.contains(lease->task);
+  if (!lease->exceptional && !may_return_input && !has_progress &&
+      !lease->keep_input.value_or(queue->settings.keep_input)) {
     if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
     if (lease->cached) result_cache::Entries(context_, *this).Fill(lease, result, content_type);
     return EndInHistory(lease, queue, worker, result, content_type, nullptr);
@@ -375,6 +377,7 @@ void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskReco
   // A lane of a FIFO key is not made anew here: its hold keeps it, and purging it, too, while its task runs.
   Lane* lane = LaneFor(LaneOf(record), lease->fifo ? 0 : lease->lane_name);
   MoveHold(lane, task, due);
+  context_.schedule_runs.Waits(task, state);
   context_.state.Count(lane->queue, Counter::kRunning, -1);
   record.set_state(static_cast<uint32_t>(state));
   record.set_lane_id(lane->id.value());

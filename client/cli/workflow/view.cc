@@ -47,6 +47,7 @@ std::string StepNotes(const v1::Step& step, absl::Time now) {
     notes.push_back(fmt::format("{} of {}{} completed", FormatCount(step.completed()), FormatCount(step.children()),
                                 step.sealed() ? "" : "+"));
     if (step.failed() > 0) notes.push_back(FormatCount(step.failed()) + " failed");
+    if (step.retrying() > 0) notes.push_back(FormatCount(step.retrying()) + " retrying");
   }
   if (step.state() == v1::STEP_STATE_RUNNING && step.has_wake_time()) {
     notes.push_back(WakeVerb(step.kind()) + Relative(FromProto(step.wake_time()), now));
@@ -60,7 +61,10 @@ std::string StepNotes(const v1::Step& step, absl::Time now) {
   if (step.when() == v1::WorkflowStep::WHEN_ALWAYS) notes.emplace_back("always");
   if (step.state() == v1::STEP_STATE_FAILED && step.allow_failure()) notes.emplace_back("failure allowed");
   if (!step.sender().empty()) notes.push_back("sent by " + step.sender());
-  if (step.has_error()) {
+  if (step.last_failure().has_error()) {
+    // The error of a cancellation or a timeout says less than that of the last attempt.
+    notes.push_back((step.retrying() > 0 ? "" : "last attempt: ") + ErrorLine(step.last_failure().error()));
+  } else if (step.has_error()) {
     notes.push_back(ErrorLine(step.error()));
   } else if (step.timed_out()) {
     notes.emplace_back("timed out");
@@ -72,7 +76,7 @@ Row StepRow(const v1::Step& step, absl::Time now) {
   constexpr int kDependenciesWidthMax = 40;
   const absl::Duration took = (step.has_end_time() ? FromProto(step.end_time()) : now) - FromProto(step.start_time());
   return {{{.title = "STEP", .shrink_to = 12}, {step.name(), Style::kBold}},
-          {{.title = "STATE"}, StepStateCell(step.state())},
+          {{.title = "STATE"}, step.retrying() > 0 ? Cell("retrying", Style::kYellow) : StepStateCell(step.state())},
           {{.title = "ACTION", .shrink_to = 16, .optional = 3}, TextOrDash(StepAction(step))},
           {{.title = "AFTER", .shrink_to = 10, .optional = 1},
            TextOrDash(Cut(Printable(absl::StrJoin(step.depends_on(), ",")), kDependenciesWidthMax))},
@@ -105,6 +109,7 @@ std::string RenderSnapshot(const CommandContext& context, const Snapshot& snapsh
   facts.Add("release", Printable(task.release()));
   const std::string explained = dead ? "" : ExplainLines(context, snapshot.explanation, kWidth);
   AddStopFacts(context, task, explained, &facts);
+  AddFailingStep(context, task, &facts);
   facts.text += explained;
   if (dead && !task.attempts().empty()) facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
   if (dead) facts.Add("to retry", RetryAdvice(task.task_id(), snapshot.explanation));

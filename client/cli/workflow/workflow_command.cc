@@ -212,6 +212,7 @@ void AddSignal(const CommandGroup& group) {
   AddText(command, "--file", &arguments.file, "FILE", "Read the value from this file; use - for standard input");
   AddField(command, request, "--content-type MIME", "value.content_type",
            "Set the value's media type [detected: JSON, text or binary]");
+  AddField(command, request, "--step STEP", "step", "Send the signal only if this step would receive it");
   AddField(command, request, "-q,--queue QUEUE", "queue", "Look up the unique key in this queue");
   AddUniqueKeyOption(command, &arguments.unique_key)->description("Signal the workflow that holds this key");
   AddKeyScopeOptions(command, &arguments.scope);

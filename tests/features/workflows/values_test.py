@@ -145,7 +145,8 @@ class Values(WorkflowCase, CliCase):
                 self.assertEqual((task["currentStep"], task["progress"]["text"]), ("pickup", "packed"))
             self.assertIn("40% packed", self.cli("workflow", "get", run.id)[0])
             self.finish(run.id)
-            self.assertFalse({"progress", "currentStep"} & self.get(run.id).keys())
+            task = self.get(run.id)
+            self.assertEqual((task.get("currentStep"), task["progress"]["text"]), (None, "packed"))
 
     def test_a_select_has_the_value_of_its_winner(self) -> None:
         self.on_disk()

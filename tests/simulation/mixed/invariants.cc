@@ -132,12 +132,24 @@ void CheckFamily(Context& context, const Census& census, TaskId id, const Census
     context.Expect(parent == nullptr || !IsFinal(parent->state), "workflow", id, "it has outlived its parent");
   }
   for (const auto& step : task.journal.steps()) {
+    if (step.kind() == v1::STEP_KIND_MAP) {
+      context.Expect(step.retrying() <= step.children() - step.completed() - step.failed(), "workflow", id,
+                     "a fan-out retries more children than it has unfinished");
+    }
     const CensusTask* child = step.kind() == v1::STEP_KIND_CALL ? census.Find(TaskId(step.task_id())) : nullptr;
     if (child == nullptr) continue;
     const bool completed = child->state == State::kCompleted;
     context.Expect(completed == (step.state() == v1::STEP_STATE_COMPLETED), "workflow", id,
                    "a step and its child disagree");
     context.Expect(step.value().data() == child->result, "workflow", id, "a step does not have its child's result");
+    context.Expect(step.retrying() <= (IsFinal(child->state) ? 0u : 1u), "workflow", id, "it retries an ended child");
+    if (IsFinal(child->state) || step.cancelling() || child->record.has_journal() || child->record.redriven() ||
+        child->attempts.empty() || child->attempts.back().outcome() != v1::ATTEMPT_OUTCOME_FAILED) {
+      continue;
+    }
+    context.Expect(step.retrying() == 1 && step.last_failure().error_type() == child->attempts.back().error_type(),
+                   "workflow", id, "a step does not show that its child is being retried");
+    context.Count("step retrying");
   }
 }
 

@@ -80,9 +80,11 @@ class MixedSimulationTest : public ::testing::Test {
                     {"output fenced", "output restarted", "tag inherited across groups", "erasure refused"});
     required.insert(required.end(), {"cost reported", "error: cost exceeds limit", "signal carried by a duplicate"});
     required.insert(required.end(), {"step interrupted", "step waits for its cost", "workflow stopped"});
+    required.emplace_back("step retrying");
     required.insert(required.end(), {"step started once", "pinned task delivered", "workflow moved"});
     required.insert(required.end(), {"task delivered to a retiring worker", "releases checked after a rebuild"});
     required.insert(required.end(), {"input file stored", "file passed to a child", "file published"});
+    required.insert(required.end(), {"scheduled run died", "scheduled run completed"});
     for (const std::string& event : required) EXPECT_GT(counts[event], 0u) << "never happened: " << event;
   }
 };
