@@ -4,7 +4,7 @@ set(api_protos penstock/v1/task.proto penstock/v1/task_service.proto penstock/v1
                penstock/v1/bulk_service.proto penstock/v1/access_service.proto penstock/v1/cluster_service.proto
                penstock/v1/stats_service.proto penstock/v1/dev_service.proto penstock/v1/workflow_service.proto
                penstock/v1/source_service.proto penstock/v1/broadcast_service.proto penstock/v1/output_service.proto
-               penstock/v1/file_service.proto)
+               penstock/v1/file_service.proto penstock/v1/finding.proto)
 set(service_protos penstock/v1/task_service.proto penstock/v1/worker_service.proto penstock/v1/admin_service.proto
                    penstock/v1/schedule_service.proto penstock/v1/throttle_service.proto penstock/v1/bulk_service.proto
                    penstock/v1/access_service.proto penstock/v1/cluster_service.proto penstock/v1/stats_service.proto
@@ -76,7 +76,7 @@ endfunction()
 # penstock_mark_cold(SOURCES): moves the administrative services to the end of the list SOURCES, after the keyword COLD.
 function(penstock_mark_cold sources)
   set(cold ${${sources}})
-  list(FILTER cold INCLUDE REGEX "/(access|admin|broadcast|bulk|cluster|dev|schedule|stats|throttle)_service[^/]*$")
+  list(FILTER cold INCLUDE REGEX "/((access|admin|broadcast|bulk|cluster|dev|schedule|stats|throttle)_service|finding)[^/]*$")
   list(REMOVE_ITEM ${sources} ${cold})
   set(${sources} ${${sources}} COLD ${cold} PARENT_SCOPE)
 endfunction()

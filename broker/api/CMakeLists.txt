@@ -52,6 +52,7 @@ penstock_library(penstock_api
     tasks/convert.cc
     tasks/rerun.cc
     tasks/result_links.cc
+    tasks/seen_task.cc
     tasks/subscribe_tasks.cc
     tasks/task_calls.cc
     tasks/task_filter.cc
@@ -127,9 +128,14 @@ penstock_library(penstock_api
     erasure/convert.cc
     erasure/delete_calls.cc
     erasure/redact.cc
-    warnings/convert.cc
-    warnings/reporter.cc
+    access/audit_changes.cc
+    access/shared_workers.cc
+    access/withhold_cluster.cc
   UNIT
+    findings/findings.cc
+    findings/queues.cc
+    findings/schedules.cc
+    findings/verdict.cc
     demand/demand_calls.cc
     groups/backlog.cc
     quota/exchange.cc

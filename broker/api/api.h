@@ -20,7 +20,6 @@
 #include "broker/api/call_totals.h"
 #include "broker/api/output/counters.h"
 #include "broker/api/shared_answers.h"
-#include "broker/api/warnings/reporter.h"
 #include "penstock/v1/admin_service.pb.h"
 
 namespace penstock::broker {
@@ -30,6 +29,9 @@ class StorageDoor;
 namespace broadcast {
 class Channels;
 }  // namespace broadcast
+namespace findings {
+class Findings;
+}  // namespace findings
 namespace outbound {
 struct Memory;
 }  // namespace outbound
@@ -43,6 +45,7 @@ class BrokerFacts {
   virtual ~BrokerFacts() = default;
   // Any thread, the commit thread among them: must not wait for a disk.
   virtual v1::BrokerStatus Read() const = 0;
+  virtual void AddFindings(findings::Findings* findings) const {}
 };
 
 struct ApiOptions {
@@ -92,7 +95,6 @@ class Api {
   ReadPool reads;
   Allowance held_back;
   ApiContext context;
-  WarningReporter warnings{context};
   const BrokerFacts& facts;
   const v1::GetLimitsResponse limits_shown;
   BackupDoor* const backups;

@@ -86,7 +86,7 @@ penstock_library(penstock_core
     tenancy/producers.cc
     tenancy/reserved_headers.cc
     tenancy/shared_limit.cc
-    warnings/warnings.cc
+    conditions/failures.cc
   UNIT
     dispatch/dispatcher_pull.cc
     pull/lease_table.cc
@@ -119,6 +119,7 @@ penstock_library(penstock_core
     flows/deferred.cc
     flows/env.cc
     flows/explain.cc
+    flows/failures.cc
     flows/flows.cc
     flows/graph.cc
     flows/graph_files.cc
@@ -196,9 +197,8 @@ penstock_library(penstock_core
     output/writer.cc
   UNIT
     admin/deduplication_scope.cc
-    admin/queue_warnings.cc
-    admin/throttle_warnings.cc
     compaction/sweeper.cc
+    conditions/describe.cc
     declarations/declared_schedules.cc
     declarations/fingerprint.cc
     lookup/backfill.cc
@@ -211,6 +211,7 @@ penstock_library(penstock_core
     releases/repin.cc
     releases/types.cc
     routes/permissions.cc
+    schedule_runs/tracker.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span
   PRIVATE_DEPENDS penstock_crypto PkgConfig::PENSTOCK_XXHASH)

@@ -121,9 +121,6 @@ struct BrokerCore::Parts {
     sessions.set_complete_with_follow_ups([this](Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
       return flows::CompleteWithFollowUps(workflows.env(), lease, worker, outcome);
     });
-    sessions.set_keep_progress([this](TaskId task, const Sessions::Progress& progress) {
-      workflows.KeepProgress(task, progress.percent, progress.text, progress.time);
-    });
     workflows.env().journals.set_is_watched([this](TaskId task) { return watchers.Watched(task); });
     workflows.env().count_outcome = [this](const Lease& lease, const ErrorText* error) {
       sessions.CountOutcome(lease, error);
@@ -467,9 +464,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           },
           [&](ListKeysCommand& list) { queue_admin.Apply(list); },
           [&](ReleaseKeyCommand& release) { queue_admin.Apply(release); },
-          [&](RaiseWarningCommand& warning) { queue_admin.Apply(warning); },
-          [&](DismissWarningCommand& dismiss) { queue_admin.Apply(dismiss); },
-          [&](StatusCommand& status) { queries.Answer(status, applied.epoch, source_table); },
+          [&](StatusCommand& status) { queries.Answer(status, applied.epoch, source_table, schedules); },
           [&](ScheduleCommand& schedule) {
             schedules.Apply(schedule);
             if (!schedule.read_only()) declared_schedules.CheckSoon();

@@ -32,7 +32,6 @@
 #include "broker/model/queue_settings.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
-#include "broker/model/warnings.h"
 #include "broker/model/workflow.h"
 
 namespace penstock::v1 {
@@ -115,6 +114,7 @@ struct OpenSessionCommand {
   std::string release = {};
   bool retiring = false;
   std::shared_ptr<const std::vector<std::string>> declared_schedules = nullptr;  // null: not reported
+  std::vector<std::string> queues_without_administer = {};                       // it cannot store their schedules
   static bool read_only() { return false; }
 };
 
@@ -414,21 +414,6 @@ struct QueueCommand {
   bool read_only() const { return verb == QueueVerb::kGet; }
 };
 
-struct RaiseWarningCommand {
-  Ticket ticket;
-  std::string queue;
-  Warning warning;  // the core sets its time
-  static bool read_only() { return false; }
-};
-
-struct DismissWarningCommand {
-  Ticket ticket;
-  std::string queue;
-  std::string code;
-  bool ignore = false;
-  static bool read_only() { return false; }
-};
-
 enum class DeadVerb : uint8_t { kRedrive, kPurge };
 
 struct DeadTasksCommand {
@@ -469,6 +454,7 @@ struct ScheduleCommand {
   ScheduleVerb verb = ScheduleVerb::kGet;
   std::string name;
   std::shared_ptr<const ScheduleChange> change;  // create, update
+  uint64_t request = 0;                          // run now: a hash of its request ID; 0: none
   bool read_only() const { return verb == ScheduleVerb::kGet; }
 };
 
@@ -608,6 +594,7 @@ struct SignalCommand {
   RequestId request_id;  // distinct from those of enqueues and of other senders
   uint64_t content_hash = 0;
   ScopeFilter scope = {};  // of the unique key
+  std::string step = {};   // empty: any step may receive it
   static bool read_only() { return false; }
 };
 
@@ -637,6 +624,7 @@ struct RetryWorkflowCommand {
   Ticket ticket;
   TaskId task;
   std::string from_step;
+  Time failure_time = kNever;  // in wall time; a later failure is not retried
   static bool read_only() { return false; }
 };
 
@@ -653,7 +641,7 @@ using Command = std::variant<
     result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand,
     cursors::SourceCommand, compaction::StartCommand, compaction::BudgetCommand, erasure::EraseCommand,
     output::EmitCommand, output::FollowCommand, files::UploadCommand, files::AbortCommand, files::AttachCommand,
-    files::CheckLeaseCommand, RaiseWarningCommand, DismissWarningCommand, DeliveriesReleased, SetReleaseCommand,
+    files::CheckLeaseCommand, DeliveriesReleased, SetReleaseCommand,
     costs::ReportCommand, uids::FindCommand, uids::UpdateCommand>;
 
 }  // namespace penstock::broker

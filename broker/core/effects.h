@@ -14,6 +14,7 @@
 #include "absl/status/status.h"
 #include "broker/core/command.h"
 #include "broker/core/tenancy/producer_change.h"
+#include "broker/model/queue_conditions.h"
 #include "broker/model/queue_times.h"
 #include "broker/model/quota.h"
 #include "broker/model/schedule.h"
@@ -21,7 +22,6 @@
 #include "broker/model/task_stats.h"
 #include "broker/model/throttle.h"
 #include "broker/model/types.h"
-#include "broker/model/warnings.h"
 #include "broker/storage/history.h"
 #include "common/log_message.h"
 
@@ -252,7 +252,6 @@ struct QueueView {
   std::string name;
   QueueSettings settings;
   std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
-  std::shared_ptr<const QueueWarnings> warnings = nullptr;
   bool paused = false;  // as a whole, by an operator
   std::vector<PauseView> pauses;
   bool draining = false;
@@ -270,8 +269,18 @@ struct QueueView {
   std::vector<std::string> dead_letter_sources;
   uint64_t dead_lettered = 0;
   bool dead_letters_unhandled = false;
-  std::vector<std::string> suspended_routes = {};  // notices for the status
+  std::vector<std::string> suspended_routes = {};  // the causes of findings
   std::vector<ReleaseView> releases = {};
+  conditions::View conditions = {};
+};
+
+// The part of a worker's tasks that belongs to one queue.
+struct WorkerLoad {
+  std::string queue;
+  uint32_t running = 0;
+  uint32_t started = 0;
+  Span oldest_run = 0;
+  std::vector<TaskId> stuck_tasks = {};
 };
 
 struct WorkerView {
@@ -296,6 +305,8 @@ struct WorkerView {
   uint32_t waiting_polls = 0;
   std::string release = {};
   bool retiring = false;
+  // Only for a worker with several queues: those in which it has tasks. A stuck task's queue may be unknown.
+  std::vector<WorkerLoad> loads = {};
 };
 
 // A throttle that exists, and how many of the queues, types, groups or keys that it counts apart it keeps waiting now.
@@ -304,7 +315,8 @@ struct ThrottleLoad {
   uint64_t waiting = 0;
   bool has_breaker = false;
   uint64_t open_circuits = 0;
-  uint64_t circuits_opened = 0;  // since the core started
+  uint64_t circuits_opened = 0;          // since the core started
+  std::vector<std::string> queues = {};  // empty: all
 };
 
 struct StatusReply {
@@ -321,6 +333,7 @@ struct StatusReply {
   uint64_t cooled_waiting = 0;          // queues, types, groups and keys that are left alone, and have tasks that wait
   std::vector<cursors::Source> sources = {};  // without relays, and with only the latest gap
   std::vector<quota::View> quotas = {};
+  std::vector<ScheduleView> schedules = {};  // only those that may have a finding
 };
 
 // What rates, charts and statistics need to know about a queue.
@@ -588,7 +601,6 @@ struct LogFact {
     kCircuitOpened,
     kCircuitClosed,
     kRecordUnreadable,
-    kWarning,
   };
   Kind kind;
   std::string text;

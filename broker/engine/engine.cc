@@ -190,9 +190,6 @@ void Engine::LogFacts(const std::vector<LogFact>& facts) {
       case LogFact::Kind::kScheduleFailed:
         log(spdlog::level::warn, "schedule failed");
         break;
-      case LogFact::Kind::kWarning:
-        log(spdlog::level::warn, "queue warning");
-        break;
       case LogFact::Kind::kRecordUnreadable:
         ++unreadable_records_;
         log_->OnUnreadable(fact.text);

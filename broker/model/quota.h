@@ -31,6 +31,7 @@ struct View {
   uint64_t rejected_total = 0;
   double enqueue_rate = 0;
   bool exceeded = false;
+  bool storage_exceeded = false;
 };
 
 }  // namespace penstock::broker::quota

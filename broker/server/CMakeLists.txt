@@ -16,7 +16,7 @@ penstock_library(penstock_server
     partition.cc
     port_reservations.cc
   UNIT
-    partition_keeper.cc
+    partition_findings.cc partition_keeper.cc
     process_usage.cc
     queue_series.cc
     scrubber.cc

@@ -2,11 +2,15 @@
 
 #include <algorithm>
 #include <limits>
+#include <map>
 #include <set>
+#include <span>
 #include <sstream>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "broker/api/cursors/source_status.h"
+#include "broker/api/findings/findings.h"
 #include "prometheus/metric_type.h"
 #include "prometheus/text_serializer.h"
 
@@ -468,12 +472,30 @@ void AddProcess(const ProcessUsage& process, Families* out) {
   out->Set("process_max_fds", "Maximum number of open file descriptors.", process.max_fds);
 }
 
+// "SEVERITY_PROBLEM" becomes "problem".
+std::string LabelOfEnum(const std::string& name) { return absl::AsciiStrToLower(name.substr(name.find('_') + 1)); }
+
+void AddFindings(const std::vector<v1::Finding>& all, Families* out) {
+  // Several findings may have the same labels, for example two problems of a cluster.
+  std::map<Labels, int> counts;
+  for (const v1::Finding& finding : std::span(all).first(std::min(all.size(), findings::kFindingsShown))) {
+    ++counts[{{"code", finding.code()},
+              {"severity", LabelOfEnum(v1::Finding::Severity_Name(finding.severity()))},
+              {"kind", LabelOfEnum(v1::Finding::Kind_Name(finding.kind()))},
+              {"subject", finding.subject()},
+              {"type", finding.type()}}];
+  }
+  out->Start("penstock_finding", "Current problems and notices, as in penstock status.");
+  for (const auto& [labels, count] : counts) out->Add(labels, count);
+}
+
 std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeries& series) {
   const v1::BrokerStatus& broker = snapshot.broker;
   Families out;
   out.Set("penstock_epoch", "Increases each time the data directory is opened.", snapshot.epoch);
   out.Set("penstock_scrape_incomplete", "1 if this scrape lacks series because the broker could not read them in time.",
           snapshot.incomplete);
+  AddFindings(snapshot.findings, &out);
   if (snapshot.follower) AddCoreCounts(StatusReply(), &out);
   if (snapshot.status != nullptr) {
     const StatusReply& status = *snapshot.status;

@@ -43,6 +43,7 @@ struct MetricsSnapshot {
   absl::Duration elapsed;  // now, by ElapsedNow
   Time wall = 0;           // now, as the core counts
   v1::BrokerStatus broker;
+  std::vector<v1::Finding> findings;  // problems first
   uint64_t ballast_bytes = 0;
   Store::Health storage;
   bool follower = false;  // in a cluster, and not the leader

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "broker/api/fields.h"
+#include "broker/api/findings/verdict.h"
 #include "broker/api/sign_out/revocation.h"
 #include "broker/api/stats/recorder.h"
 #include "broker/core/state/clock_note.h"
@@ -54,40 +55,6 @@ ApiOptions MakeApiOptions(const BrokerOptions& options, uint8_t partition) {
   api.limits_shown = ListLimits(options);
   api.version = kVersion;
   return api;
-}
-
-// The store does not need the logs that backup.keep_logs retains.
-bool IsStoreFile(const std::string& finding) { return !finding.starts_with("archive/"); }
-
-// Every file that cannot be read, each in words; of many the first ones.
-std::string DamageProblem(std::vector<std::string> damage, bool in_cluster) {
-  if (in_cluster) std::erase_if(damage, IsStoreFile);  // the member reports those
-  if (damage.empty()) return "";
-  constexpr size_t kNamed = 3;
-  std::string files;
-  for (size_t i = 0; i < std::min(damage.size(), kNamed); ++i) files += (i == 0 ? "" : "; ") + damage[i];
-  if (damage.size() > kNamed) files += fmt::format("; and {} more, see the broker's log", damage.size() - kNamed);
-  return fmt::format("stored files are corrupt: {}. {}", files,
-                     in_cluster ? "They are logs retained for point-in-time recovery; create a new backup"
-                                : "Keep a copy of the data directory, then restore a backup, or recover the readable "
-                                  "data: penstock-broker --repair");
-}
-
-// What was done to the machine's clock, while it matters; empty: nothing.
-std::string ClockNotice(const ClockFigures& clock) {
-  constexpr absl::Duration kWorthTelling = absl::Hours(1);
-  auto by = [](absl::Duration ahead) {
-    return fmt::format("{} {}", penstock::FormatDuration(absl::AbsDuration(ahead)),
-                       ahead > absl::ZeroDuration() ? "ahead" : "back");
-  };
-  if (clock.ahead != absl::ZeroDuration()) {
-    return fmt::format("the system clock jumped {}; if the change persists, schedules and run times will follow it",
-                       by(clock.ahead));
-  }
-  if (clock.times_set == 0 || clock.since_set > kWorthTelling) return "";
-  return fmt::format(
-      "the system clock was set {}, {} ago; schedules and run times follow it, delays and retries are unaffected",
-      by(clock.set_by), penstock::FormatDuration(clock.since_set));
 }
 
 }  // namespace
@@ -368,7 +335,7 @@ void PartitionKeeper::Housekeep() {
       LookAtDisk();
       if (in_cluster) LookAtIntegrity();
       host_.TellHealth();
-      if (in_cluster) cluster_->SetWarnings(WatchedProblems());
+      if (in_cluster) ReportProblemsToCluster();
       if (in_cluster && !partition_.leads()) {
         // A stream may have been let in just before the engine stopped.
         api_->calls.StopOpen();
@@ -408,63 +375,17 @@ v1::BrokerStatus PartitionKeeper::Read() const {
     SetDuration(ToMicros(stats.latency_p50), figures.mutable_commit_latency_p50());
     SetDuration(ToMicros(stats.latency_p99), figures.mutable_commit_latency_p99());
     figures.set_mailbox_bytes(engine->mailbox_bytes());
-    if (const uint64_t unreadable = engine->unreadable_records(); unreadable > 0) {
-      figures.add_problems(
-          fmt::format("stored data is corrupt: {} records have been unreadable since startup, and their tasks will not "
-                      "run; the broker's log lists them (\"record unreadable\")",
-                      unreadable));
-    }
-  } else if (cluster_ == nullptr) {
-    figures.add_problems("the storage rejects writes; see the broker's log");
   }
   if (const auto view = cluster_ != nullptr ? cluster_->figures().view : nullptr) {
     *figures.mutable_cluster() = view->cluster;
-    figures.mutable_problems()->MergeFrom(view->cluster.problems());
-    // Followers reject invalid tokens without asking the leader.
-    for (const std::string& notice : view->cluster.notices()) {
-      const bool is_warning = notice.find("[warning ") != std::string::npos;
-      if (is_warning || notice.find(AccessRefusals::kNoticePrefix) != std::string::npos) figures.add_notices(notice);
-    }
   }
-  const auto tell = [](std::string text, auto* to) {
-    if (!text.empty()) to->Add(std::move(text));
-  };
-  for (std::string& problem : WatchedProblems()) {
-    // A leader's view of the cluster has them too, up to a second later.
-    const std::string named = fmt::format("broker {}: {}", figures.cluster().seen_by(), problem);
-    if (std::count(figures.problems().begin(), figures.problems().end(), named) == 0)
-      figures.add_problems(std::move(problem));
-  }
-  const BackupFigures backups = ReadBackups();
   MutexLock lock(mu_);
   figures.set_disk_free_bytes(disk_.free);
   figures.set_disk_watermark_bytes(
       partition_.folder() != nullptr && partition_.paused().ok() ? options_.DiskWatermark(disk_.total) : 0);
   figures.set_data_bytes(storage_.data_bytes);
   figures.set_enqueues_refused(!enqueues_refused_.ok());
-  if (!partition_.paused().ok()) {
-    figures.add_problems(std::string(partition_.paused().message()));
-  } else if (!enqueues_refused_.ok()) {
-    figures.add_problems("enqueues are rejected: " + std::string(enqueues_refused_.message()));
-  }
-  if (storage_.stalled) {
-    figures.add_problems(
-        "the disk is too slow: writes are waiting for compaction; move the data directory to a faster disk, or reduce "
-        "the enqueue rate");
-  }
-  tell(backups.failure, figures.mutable_problems());
-  tell(backups.freshness.OffsiteProblem(),
-       backups.freshness.offsite == 0 ? figures.mutable_notices() : figures.mutable_problems());
-  tell(ClockNotice(partition_.clock().figures()), figures.mutable_notices());
   return figures;
-}
-
-std::vector<std::string> PartitionKeeper::WatchedProblems() const {
-  std::vector<std::string> problems = host_.Problems();
-  if (scrubber_ != nullptr) problems.push_back(DamageProblem(scrubber_->figures().damage, cluster_ != nullptr));
-  problems.push_back(ReadBackups().obstacle);
-  std::erase(problems, "");
-  return problems;
 }
 
 BackupFigures PartitionKeeper::ReadBackups() const {
@@ -489,6 +410,7 @@ MetricsSnapshot PartitionKeeper::ReadMetrics() const {
   snapshot.elapsed = ElapsedNow();
   snapshot.wall = ToMicros(partition_.clock().Read().wall);
   snapshot.broker = Read();
+  snapshot.findings = findings::Judge(*api_, snapshot.status.get(), nullptr).findings;
   if (const std::shared_ptr<Engine> engine = partition_.door().Get()) {
     snapshot.epoch = engine->epoch();
     snapshot.commits = engine->commit_stats();

@@ -32,7 +32,9 @@ class PartitionKeeper final : public BrokerFacts {
    public:
     // What a status says of the process.
     virtual v1::BrokerStatus ReadProcess() const = 0;
-    virtual std::vector<std::string> Problems() const = 0;
+    // The problems of the process. In a cluster, the other brokers report them too.
+    virtual void AddProblems(findings::Findings* findings) const = 0;
+    virtual void AddNotices(findings::Findings* findings) const = 0;
     // REQUIRES: the broker is in a cluster.
     virtual health::LocalState ClusterState() const = 0;
     // health() or leads() may have changed.
@@ -75,6 +77,7 @@ class PartitionKeeper final : public BrokerFacts {
   // Whether enqueues are taken here.
   Health health() const;
   v1::BrokerStatus Read() const override;
+  void AddFindings(findings::Findings* findings) const override;
   // Without what is the process's. It waits for the core's status, but not for long: without that the metrics of queues
   // are missing.
   MetricsSnapshot ReadMetrics() const;
@@ -101,7 +104,9 @@ class PartitionKeeper final : public BrokerFacts {
   void Wake();
   BackupFigures ReadBackups() const;
   // Those that do not depend on an engine.
-  std::vector<std::string> WatchedProblems() const;
+  std::vector<v1::Finding> WatchedProblems() const;
+  void ReportProblemsToCluster();
+  void AddStorageFindings(findings::Findings* findings) const;
 
   const BrokerOptions options_;
   Host& host_;

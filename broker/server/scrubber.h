@@ -24,6 +24,9 @@ struct ScrubFigures {
   std::vector<std::string> damage;  // that the last one found
 };
 
+// For an entry of ScrubFigures::damage. The store does not need the logs that backup.keep_logs retains.
+inline bool IsStoreFile(const std::string& damage) { return !damage.starts_with("archive/"); }
+
 // Scrubs the running store now and then, on a thread of its own (storage/disk/scrub.h). Owned by the server; stopped
 // before the store goes.
 class Scrubber {

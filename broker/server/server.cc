@@ -22,6 +22,7 @@
 #include "broker/server/certificate_watch.h"
 #include "broker/server/cluster_watch.h"
 #include "broker/server/demand_route.h"
+#include "broker/server/partition_findings.h"
 #include "broker/server/partition_keeper.h"
 #include "broker/server/process_usage.h"
 #include "broker/server/self_probe.h"
@@ -146,7 +147,8 @@ struct Server::Parts final : public PartitionKeeper::Host {
   void Balance();
 
   v1::BrokerStatus ReadProcess() const override;
-  std::vector<std::string> Problems() const override;
+  void AddProblems(findings::Findings* findings) const override;
+  void AddNotices(findings::Findings* findings) const override;
   health::LocalState ClusterState() const override {
     health::LocalState state = cluster_watch->state();
     if (access != nullptr) state.notices = access->Notices();
@@ -414,29 +416,34 @@ v1::BrokerStatus Server::Parts::ReadProcess() const {
   figures.set_memory_bytes(usage.resident_bytes);
   SetDuration(ToMicros(usage.cpu), figures.mutable_cpu_time());
   figures.set_written_bytes(usage.written_bytes);
-  const auto tell = [&figures](std::string notice) {
-    if (!notice.empty()) figures.add_notices(std::move(notice));
-  };
-  for (const CertificateWatch* watch : {certificate.get(), cluster_certificate.get()}) {
-    if (watch != nullptr) tell(watch->figures().notice);
-  }
-  if (access != nullptr) {
-    tell(AccessWatch::NoticeOf(*front().gate.policy(), WallNow()));
-    for (std::string& notice : access->Notices()) tell(std::move(notice));
-  }
   return figures;
 }
 
-std::vector<std::string> Server::Parts::Problems() const {
-  std::vector<std::string> problems = {Deafness()};
+void Server::Parts::AddProblems(findings::Findings* findings) const {
+  const auto add = [findings](std::string_view code, std::string cause, const char* command) {
+    if (!cause.empty()) findings->Problem(code, {}, std::move(cause), command);
+  };
+  add("not-responding", Deafness(), "penstock debug profile");
   for (const CertificateWatch* watch : {certificate.get(), cluster_certificate.get()}) {
-    if (watch != nullptr) problems.push_back(watch->figures().problem);
+    if (watch != nullptr) add("certificate", watch->figures().problem, "penstock-broker --check-config");
   }
-  if (access != nullptr) problems.push_back(access->problem());
-  if (router != nullptr) {
-    for (std::string& problem : router->coolings().Problems()) problems.push_back(std::move(problem));
+  if (access != nullptr) add("access-file-invalid", access->problem(), "penstock-broker --check-config");
+  if (router == nullptr) return;
+  for (std::string& problem : router->coolings().Problems()) {
+    add("cooldown-not-shared", std::move(problem), "penstock cluster status");
   }
-  return problems;
+}
+
+void Server::Parts::AddNotices(findings::Findings* findings) const {
+  for (const CertificateWatch* watch : {certificate.get(), cluster_certificate.get()}) {
+    std::string notice = watch != nullptr ? watch->figures().notice : "";
+    if (!notice.empty()) findings->Notice("certificate", {}, std::move(notice), "penstock-broker --check-config");
+  }
+  if (access == nullptr || !findings->MayAudit()) return;
+  if (std::string expiry = AccessWatch::NoticeOf(*front().gate.policy(), WallNow()); !expiry.empty()) {
+    findings->Notice("token-expiring", {}, std::move(expiry), "penstock access token create --help");
+  }
+  for (std::string& notice : access->Notices()) AddAccessNotice(std::move(notice), findings);
 }
 
 std::string Server::Parts::Deafness() const {

@@ -2,12 +2,14 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 #include <tuple>
 #include <utility>
 #include <vector>
 
 #include "broker/api/admin/convert_queue.h"
+#include "broker/api/findings/findings.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -18,17 +20,16 @@ namespace {
 
 using Lines = google::protobuf::RepeatedPtrField<std::string>;
 
-// A line that all partitions have stands once, and the others behind their partition. Null: that one has not said.
+// A line that all partitions have stands once, and the others behind their partition.
 Lines MergeLines(const std::vector<const Lines*>& of_partitions) {
   Lines merged;
   const auto has = [](const Lines& lines, const std::string& line) {
     return std::count(lines.begin(), lines.end(), line) > 0;
   };
   for (size_t partition = 0; partition < of_partitions.size(); ++partition) {
-    if (of_partitions[partition] == nullptr) continue;
     for (const std::string& line : *of_partitions[partition]) {
       const bool of_all = std::all_of(of_partitions.begin(), of_partitions.end(),
-                                      [&](const Lines* other) { return other != nullptr && has(*other, line); });
+                                      [&](const Lines* other) { return has(*other, line); });
       if (!of_all || !has(merged, line))
         merged.Add(of_all ? std::string(line) : fmt::format("partition {}: {}", partition, line));
     }
@@ -118,6 +119,39 @@ void AddBroker(const v1::BrokerStatus& one, v1::BrokerStatus* sum) {
     *sum->mutable_commit_latency_p99() = one.commit_latency_p99();
 }
 
+// A finding that all partitions report appears once. Other findings about a broker name their partition.
+// Null: that partition has not answered.
+void MergeFindings(const std::vector<const v1::GetStatusResponse*>& parts, std::vector<v1::Finding> merged,
+                   v1::GetStatusResponse* out) {
+  std::map<std::string, size_t> reports;
+  for (const v1::GetStatusResponse* part : parts) {
+    if (part == nullptr) continue;
+    for (const v1::Finding& finding : part->findings()) ++reports[finding.SerializeAsString()];
+  }
+  uint32_t omitted_problems = 0;
+  uint32_t omitted_notices = 0;
+  std::set<std::string> seen;
+  for (size_t partition = 0; partition < parts.size(); ++partition) {
+    if (parts[partition] == nullptr) continue;
+    omitted_problems += parts[partition]->problem_count();
+    omitted_notices += parts[partition]->notice_count();
+    for (v1::Finding finding : parts[partition]->findings()) {
+      --(finding.severity() == v1::Finding::SEVERITY_PROBLEM ? omitted_problems : omitted_notices);
+      if (finding.subject().empty() && reports[finding.SerializeAsString()] < parts.size()) {
+        finding.set_cause(fmt::format("partition {}: {}", partition, finding.cause()));
+      }
+      if (seen.insert(finding.SerializeAsString()).second) merged.push_back(std::move(finding));
+    }
+  }
+  findings::ShowFindings(std::move(merged), out);
+  out->set_problem_count(out->problem_count() + omitted_problems);
+  out->set_notice_count(out->notice_count() + omitted_notices);
+}
+
+bool HasProblem(const v1::Queue& queue) {
+  return !queue.findings().empty() && queue.findings(0).severity() == v1::Finding::SEVERITY_PROBLEM;
+}
+
 // As in a partition's status, what is wrong comes first.
 void KeepWorst(const StatusSizes& most, v1::GetStatusResponse* status) {
   const auto keep = [](auto* items, size_t count, auto is_worse) {
@@ -130,15 +164,9 @@ void KeepWorst(const StatusSizes& most, v1::GetStatusResponse* status) {
     }
   };
   keep(status->mutable_queues(), most.queues, [](const v1::Queue* a, const v1::Queue* b) {
+    if (HasProblem(*a) != HasProblem(*b)) return HasProblem(*a);
     const v1::QueueStats& first = a->stats();
     const v1::QueueStats& second = b->stats();
-    if (first.unhandled_types().empty() != second.unhandled_types().empty()) return second.unhandled_types().empty();
-    if (first.dead_letters_unhandled() != second.dead_letters_unhandled()) return first.dead_letters_unhandled();
-    if ((first.stopped() == 0) != (second.stopped() == 0)) return second.stopped() == 0;
-    const auto served = [](const v1::QueueStats& stats) {
-      return stats.releases().empty() || stats.releases(0).workers() > 0;
-    };
-    if (served(first) != served(second)) return served(second);
     return first.oldest_age() != second.oldest_age() ? first.oldest_age() > second.oldest_age() : a->name() < b->name();
   });
   keep(status->mutable_workers(), most.workers, [](const v1::Worker* a, const v1::Worker* b) {
@@ -151,23 +179,23 @@ void KeepWorst(const StatusSizes& most, v1::GetStatusResponse* status) {
 absl::Status MergeStatus(const v1::GetStatusRequest& request, const PartAnswers& answers, const ApiLimits& limits,
                          v1::GetStatusResponse* out) {
   std::vector<v1::Cluster> partitions;
-  std::vector<const Lines*> problems;
-  std::vector<const Lines*> notices;
-  std::vector<Lines> missing(answers.size());
+  std::vector<const v1::GetStatusResponse*> parts;
+  findings::Findings missing(nullptr);
   for (size_t partition = 0; partition < answers.size(); ++partition) {
     const PartAnswer& answer = answers[partition];
     if (!answer.status.ok()) {
       if (!IsAway(answer.status)) return answer.status;
-      missing[partition].Add(fmt::format("its queues and workers are not shown: {}", ToStd(answer.status.message())));
+      missing.Problem("partition-unavailable", {v1::Finding::KIND_CLUSTER},
+                      fmt::format("partition {}: its queues and workers are not shown: {}", partition,
+                                  ToStd(answer.status.message())),
+                      "penstock cluster status");
       partitions.push_back(OwnViewOf(answer));
-      problems.push_back(&missing[partition]);
-      notices.push_back(nullptr);
+      parts.push_back(nullptr);
       continue;
     }
     const auto& one = ResponseOf<v1::GetStatusResponse>(answer);
     partitions.push_back(one.broker().cluster());
-    problems.push_back(&one.broker().problems());
-    notices.push_back(&one.broker().notices());
+    parts.push_back(&one);
     out->has_broker() ? AddBroker(one.broker(), out->mutable_broker()) : out->mutable_broker()->CopyFrom(one.broker());
     out->mutable_queues()->MergeFrom(one.queues());
     out->mutable_workers()->MergeFrom(one.workers());
@@ -177,8 +205,7 @@ absl::Status MergeStatus(const v1::GetStatusRequest& request, const PartAnswers&
   }
   if (!out->has_broker()) return answers.front().status;
   v1::BrokerStatus& broker = *out->mutable_broker();
-  *broker.mutable_problems() = MergeLines(problems);
-  *broker.mutable_notices() = MergeLines(notices);
+  MergeFindings(parts, missing.Take(), out);
   *broker.mutable_cluster() = MergeClusters(std::move(partitions), limits.placement);
   ASSIGN_OR_RETURN(const StatusSizes most, ToStatusSizes(request, limits));
   KeepWorst(most, out);

@@ -6,16 +6,16 @@
 #include <utility>
 #include <vector>
 
-#include "broker/api/access/withhold.h"
+#include "broker/api/access/shared_workers.h"
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/admin/merge_status.h"
 #include "broker/api/calls.h"
-#include "broker/api/cursors/source_status.h"
 #include "broker/api/fields.h"
+#include "broker/api/findings/findings.h"
+#include "broker/api/findings/verdict.h"
 #include "broker/api/page_token.h"
 #include "broker/api/router.h"
 #include "broker/api/tasks/convert.h"
-#include "broker/api/warnings/convert.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/version.h"
@@ -24,55 +24,58 @@
 namespace penstock::broker {
 namespace {
 
-void FillBroker(const Api& api, const StatusReply& status, v1::BrokerStatus* out) {
-  *out = api.facts.Read();
-  SetTimestamp(api.context.WallNow(), out->mutable_time());
-  if (api.audit.crowded()) {
-    out->add_notices(
-        "the audit log is full, so entries are deleted before audit.retention has passed; raise audit.entries");
-  }
-  out->set_epoch(status.epoch);
-  out->set_throttles_waiting(static_cast<uint32_t>(std::count_if(status.throttles.begin(), status.throttles.end(),
-                                                                 [](const ThrottleLoad& t) { return t.waiting > 0; })));
-  for (const ThrottleLoad& load : status.throttles) out->set_open_circuits(out->open_circuits() + load.open_circuits);
-  out->set_cooled_waiting(status.cooled_waiting);
-  out->set_bulk_jobs_running(static_cast<uint32_t>(api.bulk_jobs.figures().running));
+uint32_t CountReadableBulkJobs(const Api& api, const Pass* pass) {
+  const auto running = static_cast<uint32_t>(api.bulk_jobs.figures().running);
+  if (running == 0 || Allows(pass, Right::kRead, kAllQueues)) return running;
+  const auto jobs = api.bulk_jobs.List();
+  if (!jobs.ok()) return 0;  // the broker is stopping
+  return static_cast<uint32_t>(std::ranges::count_if(*jobs, [pass](const v1::BulkJob& job) {
+    return !job.has_end_time() && Allows(pass, Right::kRead, job.spec().filter().queue());
+  }));
 }
 
-void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& most, const Pass* pass,
-                v1::GetStatusResponse* out) {
+void FillBroker(const Api& api, const StatusReply& status, const Pass* pass, v1::BrokerStatus* out) {
+  *out = api.facts.Read();
+  SetTimestamp(api.context.WallNow(), out->mutable_time());
+  out->set_epoch(status.epoch);
+  for (const ThrottleLoad& load : status.throttles) {
+    if (!findings::MayReadThrottle(load, pass)) continue;
+    if (load.waiting > 0) out->set_throttles_waiting(out->throttles_waiting() + 1);
+    out->set_open_circuits(out->open_circuits() + load.open_circuits);
+  }
+  out->set_bulk_jobs_running(CountReadableBulkJobs(api, pass));
+  if (Allows(pass, Right::kRead, kAllQueues)) return out->set_cooled_waiting(status.cooled_waiting);
+  for (const QueueView& queue : status.queues) {
+    if (queue.counters.available == 0 || !Allows(pass, Right::kRead, queue.name)) continue;
+    const auto cooled = static_cast<uint64_t>(std::ranges::count(queue.pauses, true, &PauseView::cooled));
+    out->set_cooled_waiting(out->cooled_waiting() + cooled);
+  }
+}
+
+void FillQueues(const Api& api, const StatusReply& status, size_t most, const Pass* pass,
+                const findings::Verdict& verdict, v1::GetStatusResponse* out) {
   const Time now = api.context.WallNow();
-  FillBroker(api, status, out->mutable_broker());
-  AddSourceStatus(status.sources, pass, out->mutable_broker());
   std::vector<const QueueView*> queues;
   const bool reads_all = Allows(pass, Right::kRead, kAllQueues);
-  const auto may_read = [&](const std::string& queue) { return reads_all || Allows(pass, Right::kRead, queue); };
   Rates rates = reads_all ? api.rates.OfAll() : Rates();
   for (const QueueView& queue : status.queues) {
-    if (!may_read(queue.name)) continue;
+    if (!reads_all && !Allows(pass, Right::kRead, queue.name)) continue;
     queues.push_back(&queue);
-    for (const std::string& route : queue.suspended_routes) {
-      out->mutable_broker()->add_notices("queue " + queue.name + ": " + route);
-    }
     AddToTotals(queue, now, out->mutable_totals());
     if (reads_all) continue;
     const Rates own = api.rates.OfQueue(queue.id);
     rates = {rates.enqueue + own.enqueue, rates.finish + own.finish};
   }
-  AddWarningNotices(queues, now, out->mutable_broker());
   out->set_queue_count(static_cast<int32_t>(queues.size()));
   out->mutable_totals()->set_enqueue_rate(rates.enqueue);
   out->mutable_totals()->set_finish_rate(rates.finish);
-  // What is wrong comes first, or a few of many might look healthy. Stable: queues without waiting tasks stay in the
-  // order of their names.
-  const auto queue_order = [](const QueueView* queue) {
-    const bool served = queue->releases.empty() || queue->releases.front().workers > 0;
-    return std::tuple(queue->unhandled_types.empty(), !queue->dead_letters_unhandled, queue->counters.stopped == 0,
-                      served, queue->oldest_available);
+  // The views are in the order of their names.
+  const auto order = [&](const QueueView* queue) {
+    return std::tuple(!verdict.queues_with_problems.contains(queue->id), queue->oldest_available, queue);
   };
-  std::stable_sort(queues.begin(), queues.end(),
-                   [&](const QueueView* a, const QueueView* b) { return queue_order(a) < queue_order(b); });
-  queues.resize(std::min(queues.size(), most.queues));
+  most = std::min(queues.size(), most);
+  std::ranges::partial_sort(queues, queues.begin() + static_cast<ptrdiff_t>(most), {}, order);
+  queues.resize(most);
   FillPage(
       queues, out->mutable_queues(),
       [&](const QueueView* queue, v1::Queue* view) {
@@ -80,17 +83,29 @@ void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& mo
         api.show_sqs(*queue, view);
       },
       kPageBytes / 2);
+}
+
+void FillWorkers(const StatusReply& status, size_t most, const Pass* pass, v1::GetStatusResponse* out) {
   std::vector<const WorkerView*> workers;
   for (const WorkerView& worker : status.workers) {
-    if (reads_all || std::any_of(worker.queues.begin(), worker.queues.end(), may_read)) workers.push_back(&worker);
+    if (MayReadWorker(worker, pass)) workers.push_back(&worker);
   }
   out->set_worker_count(static_cast<int32_t>(workers.size()));
-  std::stable_partition(workers.begin(), workers.end(),
-                        [](const WorkerView* worker) { return !worker->stuck_tasks.empty(); });
-  workers.resize(std::min(workers.size(), most.workers));
+  std::ranges::stable_partition(workers,
+                                [pass](const WorkerView* worker) { return !VisibleStuckTasks(*worker, pass).empty(); });
+  workers.resize(std::min(workers.size(), most));
   FillPage(
-      workers, out->mutable_workers(), [](const WorkerView* worker, v1::Worker* view) { ToProto(*worker, view); },
-      kPageBytes / 2);
+      workers, out->mutable_workers(),
+      [pass](const WorkerView* worker, v1::Worker* view) { ShowWorker(*worker, pass, view); }, kPageBytes / 2);
+}
+
+void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& most, const Pass* pass,
+                v1::GetStatusResponse* out) {
+  findings::Verdict verdict = findings::Judge(api, &status, pass);
+  FillBroker(api, status, pass, out->mutable_broker());
+  FillQueues(api, status, most.queues, pass, verdict, out);
+  FillWorkers(status, most.workers, pass, out);
+  findings::ShowFindings(std::move(verdict.findings), out);
 }
 
 void GetStatus(Api& api, const v1::GetStatusRequest& request, v1::GetStatusResponse* response, Call& call) {
@@ -160,11 +175,6 @@ void GetProtocol(Api& api, const v1::GetProtocolRequest&, v1::GetProtocolRespons
 
 void ClaimNoRights(const v1::GetProtocolRequest&, Claim* claim) { claim->rights.clear(); }
 
-// FillStatus has already left out the queues that the caller may not read.
-void FilterStatus(const Grant& grant, v1::GetStatusResponse* response) {
-  WithholdWorkers(grant, response->mutable_workers());
-}
-
 void ClaimGetQueueHistory(const v1::GetQueueHistoryRequest& request, Claim* claim) {
   if (!request.queue().empty()) claim->queues = {request.queue()};
 }
@@ -181,7 +191,7 @@ Method ProtocolMethod() {
 
 std::vector<Method> StatusMethods() {
   return {
-      Unary<v1::GetStatusRequest, v1::GetStatusResponse>(kAsks, Right::kRead, scope::AnyQueue<FilterStatus>(),
+      Unary<v1::GetStatusRequest, v1::GetStatusResponse>(kAsks, Right::kRead, scope::AnyQueueFilteredByHandler(),
                                                          route::StatusFanOut<MergeStatus>(), GetStatus),
       Unary<v1::GetQueueHistoryRequest, v1::GetQueueHistoryResponse>(
           kAsks, Right::kRead, scope::Of<ClaimGetQueueHistory, ScopeRule::Visibility::kFilteredByHandler>(),

@@ -8,7 +8,6 @@
 #include "broker/cluster/placement/misplaced.h"
 #include "broker/engine/partition_clock.h"
 #include "common/http/listen_address.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 
@@ -100,9 +99,7 @@ void Assessor::AddRedundancy(const etcd::Snapshot& etcd, bool on_loopback, Span 
     brokers.push_back({card.name, AddressOf(card.address).host, in_sync,
                        card.id == parts_.card.id ? OwnBootId() : reported_boot, card.zone});
   }
-  for (const std::string& notice : FindSharedMachines(brokers)) {
-    if (IsWarningDue("shared-machine", "")) cluster->add_notices(notice);
-  }
+  for (const std::string& notice : FindSharedMachines(brokers)) cluster->add_notices(notice);
   // Two brokers and one etcd member on one machine are a development setup, which claims no redundancy.
   const bool is_minimal = on_loopback && cluster->etcd_members_size() == 1 && brokers.size() == 2 &&
                           record.copies == 2 && brokers[0].in_sync && brokers[1].in_sync;

@@ -56,10 +56,8 @@ std::vector<std::string> FindSharedMachines(const std::vector<BrokerPlacement>& 
   std::vector<std::string> notices;
   for (const auto& [boot, addresses] : hosts) {
     if (boot == 0 || addresses.size() == 1) continue;
-    notices.push_back(
-        fmt::format("the brokers {} run on one machine despite their different addresses, so they fail together; move "
-                    "them to separate machines [warning shared-machine]",
-                    fmt::join(names[boot], ", ")));
+    notices.push_back(fmt::format("the brokers {} {}, so they fail together; move them to separate machines",
+                                  fmt::join(names[boot], ", "), kSharedMachinePhrase));
   }
   return notices;
 }

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace penstock::broker::health {
@@ -23,6 +24,7 @@ std::string FailureDomain(const std::string& host);
 std::vector<std::string> CheckRedundancy(const std::vector<BrokerPlacement>& brokers, uint32_t copies,
                                          bool on_loopback);
 
+inline constexpr std::string_view kSharedMachinePhrase = "run on one machine despite their different addresses";
 // Notices about brokers that have different addresses, but run on one kernel.
 std::vector<std::string> FindSharedMachines(const std::vector<BrokerPlacement>& brokers);
 

@@ -33,8 +33,6 @@ class QueueAdmin {
   void Apply(const DeadTasksCommand& command, absl::FunctionRef<TaskId(TaskId)> find_compensated);
   void Apply(const ListKeysCommand& command);
   void Apply(const ReleaseKeyCommand& command);
-  void Apply(const RaiseWarningCommand& command);
-  void Apply(const DismissWarningCommand& command);
 
   // After a recovery. Applies this broker's options to the settings that nobody chose.
   void Restore();

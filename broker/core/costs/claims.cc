@@ -193,7 +193,10 @@ void Meters::ReviewClaims(absl::FunctionRef<bool(const QueueState&, TypeId)> has
     // Each claim needs a worker, so a third one shows that an absent worker keeps coming back.
     const bool abandoned = refusals < 2 * kRefusalsPerUnusedClaim && !has_worker(*lane->queue, claim.lane_class.type);
     if ((abandoned || !claim.waiting) && refusals >= kRefusalsPerUnusedClaim) {
-      costs::WarnOfUnusedClaim(context_, *rules_.Find(claim.meters.back().throttle), claim.lane_class);
+      conditions::Recent& recent = lane->queue->recent;
+      recent.unused_capacity_time = context_.now.wall;
+      recent.unused_capacity_throttle = rules_.Find(claim.meters.back().throttle)->name;
+      recent.unused_capacity_type = context_.state.TypeName(claim.lane_class.type);
     }
     if (claim.waiting) claim.available_since = context_.now.wall;
     if (abandoned || claim.available_since + HoldTime(refusals) <= context_.now.wall) {

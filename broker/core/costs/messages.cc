@@ -1,6 +1,5 @@
 #include "broker/core/costs/messages.h"
 
-#include "broker/core/warnings/warnings.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
@@ -18,15 +17,6 @@ std::string DescribeOversizedCost(const ThrottleRule& rule, const TaskCost& cost
   if (!rule.unit.empty()) amount += " " + rule.unit;
   return fmt::format("its cost of {0} can never fit throttle {1}, whose {2} is {3}; lower the cost, or raise the {2}",
                      amount, rule.name, rule.bucket.interval > 0 ? rate_limit : "concurrency limit", rule.capacity());
-}
-
-void WarnOfUnusedClaim(CoreContext& context, const ThrottleRule& rule, const Parked& lane_class) {
-  warnings::Raise(context, *context.state.FindQueue(lane_class.queue), kUnusedCapacity, rule.name, [&] {
-    return fmt::format(
-        "throttle {} repeatedly saved up {} for a task of type {} that no worker took, which delays it and other "
-        "tasks; add workers for that type, or keep them polling",
-        rule.name, rule.unit, context.state.TypeName(lane_class.type));
-  });
 }
 
 }  // namespace penstock::broker::costs

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "broker/core/flows/journals.h"
-#include "broker/core/warnings/warnings.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::output {
@@ -22,18 +21,10 @@ Failure FailureOf(const absl::Status& status) {
   return absl::IsOutOfRange(status) ? Failure::kTooLarge : Failure::kInvalid;
 }
 
-// Returns the line for the task's log, or an empty string if the queue ignores the warning.
-std::string WarnOfChangedReplay(CoreContext& context, const Lease& lease) {
-  constexpr std::string_view kCode = "changed-output-replay";
-  const QueueState& queue = *context.state.FindQueue(lease.queue);
-  if (warnings::Ignores(queue, kCode)) return "";
-  std::string message = fmt::format(
-      "the output of task {} may lack or repeat items, because a replay emitted other items outside steps than an "
-      "earlier run; emit values that vary between runs inside a step",
-      lease.task.ToString());
-  warnings::Raise(context, queue, kCode, context.state.TypeName(lease.type), [&] { return message; });
-  return message;
-}
+// For the task's log.
+constexpr char kChangedReplayLine[] =
+    "this task's output may lack or repeat items, because a replay emitted other items outside steps than an earlier "
+    "run; emit values that vary between runs inside a step";
 
 }  // namespace
 
@@ -109,15 +100,13 @@ absl::Status Streams::Apply(const QueueState* queue, const Batch& batch, EmitRep
     return absl::AbortedError("this worker no longer holds the lease of task " + batch.task.ToString());
   }
   ASSIGN_OR_RETURN(Writer * writer, WriterOf(lease));
-  const bool warned = writer->replay_changed();
+  const bool was_changed = writer->replay_changed();
   absl::Status status = ApplyWrites(lease, batch, writer, reply);
   writer->Flush();
   reply->results.back().next_offset = writer->head().tail().next_offset();
   if (!writer->replay_changed()) return status;
   reply->results.back().kept = writer->kept();  // there is nothing more to compare
-  if (const std::string line = warned ? "" : WarnOfChangedReplay(context_, *lease); !line.empty()) {
-    lifecycle_.AddLog(lease, {lease->task, lease->token, {{0, line}}});
-  }
+  if (!was_changed) lifecycle_.AddLog(lease, {lease->task, lease->token, {{0, kChangedReplayLine}}});
   return status;
 }
 
@@ -193,7 +182,7 @@ bool Streams::AcceptCheckpoint(Lease* lease) {
 std::string Streams::AttemptEnded(const Lease& lease, bool completed) {
   const auto check_replay = [&](const Head& head) {
     const bool partial = IsReplaying(head) && head.tail().live().count() > 0;
-    return completed && partial ? WarnOfChangedReplay(context_, lease) : "";
+    return completed && partial ? kChangedReplayLine : "";
   };
   if (const auto writer = writers_.extract(lease.task)) {
     writer.mapped()->FlushHead();

@@ -27,7 +27,8 @@ struct Account {
   uint64_t enqueued_total = 0;
   uint64_t rejected_total = 0;
   double recent_tasks = 0;  // decays exponentially
-  Time exceeded_until = 0;
+  Time rate_exceeded_until = 0;
+  Time storage_exceeded_until = 0;
 
   uint64_t stored() const { return static_cast<uint64_t>(std::max<int64_t>(local_bytes, 0)) + remote_bytes; }
   double burst() const { return std::max(quota.enqueue_rate, 1.0); }

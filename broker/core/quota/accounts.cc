@@ -44,7 +44,7 @@ void Accounts::Configure(const Inputs& inputs) {
     account.quota = quota;
     account.lowest_bytes = UINT64_MAX;
     account.tokens = account.derived_tokens = account.burst();
-    account.exceeded_until = 0;
+    account.rate_exceeded_until = account.storage_exceeded_until = 0;
     account.remote_enqueued = RemoteUsage(inputs, quota.name).enqueued;
   }
   for (const auto& [name, queue] : context_.state.queues()) {
@@ -91,7 +91,8 @@ std::vector<View> Accounts::Views() {
     Refill(&account);
     views.push_back({account.quota, account.stored() - account.remote_bytes, account.enqueued_total,
                      account.rejected_total, account.recent_tasks / kAverageSeconds,
-                     context_.now.wall < account.exceeded_until});
+                     context_.now.wall < std::max(account.rate_exceeded_until, account.storage_exceeded_until),
+                     context_.now.wall < account.storage_exceeded_until});
   }
   return views;
 }

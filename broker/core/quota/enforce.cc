@@ -5,7 +5,6 @@
 #include <string_view>
 
 #include "absl/algorithm/container.h"
-#include "broker/core/warnings/warnings.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/units.h"
@@ -21,17 +20,12 @@ constexpr Span kMaxPause = kMinute;
 // Producers must not stay locked out long after accepted work has ended.
 constexpr double kMaxDerivedDebtSeconds = 60;
 
-void NoteExceeded(CoreContext& context, Account* account, const QueueState& queue, std::string_view limit) {
-  // A warning costs a synced write, so a team with many queues does not get one for each.
-  const bool is_new = account->exceeded_until <= context.now.wall;
-  account->exceeded_until = context.now.wall + kExceededFor;
-  if (!is_new) return;
-  warnings::Raise(context, queue, "quota-exceeded", fmt::format("{} {}", account->quota.name, limit), [&] {
-    return fmt::format(
-        "tasks were rejected or delayed by the {} of quota {}; see `penstock access quotas`, and reduce the usage or "
-        "raise the quota in the access file",
-        limit, account->quota.name);
-  });
+void NoteRateExceeded(const CoreContext& context, Account* account) {
+  account->rate_exceeded_until = context.now.wall + kExceededFor;
+}
+
+void NoteStorageExceeded(const CoreContext& context, Account* account) {
+  account->storage_exceeded_until = context.now.wall + kExceededFor;
 }
 
 void NoteLowestBytes(Account* account) {
@@ -44,11 +38,10 @@ Span TimeToEarn(const Account& account, double tokens) {
 
 }  // namespace
 
-void Request::Add(const std::vector<Account*>& accounts, const QueueState& queue, uint64_t spec_bytes,
-                  const QueueState* source) {
+void Request::Add(const std::vector<Account*>& accounts, uint64_t spec_bytes, const QueueState* source) {
   for (Account* account : accounts) {
     Share* share = absl::c_find_if(shares_, [&](const Share& other) { return other.account == account; });
-    if (share == shares_.end()) share = &shares_.emplace_back(Share{account, &queue});
+    if (share == shares_.end()) share = &shares_.emplace_back(Share{account});
     ++share->tasks;
     if (source == nullptr || !absl::c_linear_search(source->quotas, account)) {
       share->bytes += spec_bytes + kTaskOverheadBytes;
@@ -57,12 +50,12 @@ void Request::Add(const std::vector<Account*>& accounts, const QueueState& queue
 }
 
 absl::Status Request::CheckBytes(CoreContext& context) const {
-  for (const auto& [account, queue, tasks, bytes] : shares_) {
+  for (const auto& [account, tasks, bytes] : shares_) {
     const uint64_t limit = account->quota.stored_bytes;
     NoteLowestBytes(account);
     if (limit == 0 || bytes == 0 || account->stored() + bytes <= limit) continue;
     account->rejected_total += tasks;
-    NoteExceeded(context, account, *queue, "stored_bytes");
+    NoteStorageExceeded(context, account);
     if (bytes > limit) {
       return LimitReached("quota.stored_bytes",
                           fmt::format("the request needs {}, but quota {} allows {} in total; enqueue a smaller batch, "
@@ -87,7 +80,7 @@ absl::Status Request::Check(CoreContext& context) const {
     // One token admits a batch of any size, or single tasks would starve it. Later calls wait for the debt.
     if (account->quota.enqueue_rate == 0 || account->tokens >= 1) continue;
     account->rejected_total += share.tasks;
-    NoteExceeded(context, account, *share.queue, "enqueue_rate");
+    NoteRateExceeded(context, account);
     const absl::Duration wait = ToDuration(TimeToEarn(*account, 1 - account->tokens));
     return LimitReached(
         "quota.enqueue_rate",
@@ -100,7 +93,7 @@ absl::Status Request::Check(CoreContext& context) const {
 
 absl::Status CheckBytes(CoreContext& context, const QueueState& queue, uint64_t bytes, const QueueState* source) {
   Request request;
-  request.Add(queue.quotas, queue, bytes, source);
+  request.Add(queue.quotas, bytes, source);
   return request.CheckBytes(context);
 }
 
@@ -124,7 +117,7 @@ const Quota* DelayFanOut(CoreContext& context, const QueueState& queue, bool has
     // The workflow itself may be what fills the quota, so it continues with one child at a time.
     const bool full = quota.stored_bytes != 0 && account->stored() >= quota.stored_bytes && has_unfinished_children;
     if (!too_fast && !full) continue;
-    if (!resuming) NoteExceeded(context, account, queue, full ? "stored_bytes" : "enqueue_rate");
+    if (!resuming) full ? NoteStorageExceeded(context, account) : NoteRateExceeded(context, account);
     return &quota;
   }
   return nullptr;
@@ -137,13 +130,13 @@ Span DelayHandlers(CoreContext& context, const QueueState& queue) {
     context.quotas.Refill(account);
     if (quota.enqueue_rate != 0 && account->derived_tokens < -account->burst()) {
       pause = std::max(pause, TimeToEarn(*account, -account->derived_tokens));
-      NoteExceeded(context, account, queue, "enqueue_rate");
+      NoteRateExceeded(context, account);
     }
     // A backlog over the quota must drain at full speed. Only one that keeps growing is slowed.
     NoteLowestBytes(account);
     if (quota.stored_bytes != 0 && account->stored() > account->lowest_bytes + quota.stored_bytes) {
       pause = std::max(pause, kStoragePause);
-      NoteExceeded(context, account, queue, "stored_bytes");
+      NoteStorageExceeded(context, account);
     }
   }
   return std::min(pause, kMaxPause);

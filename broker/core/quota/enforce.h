@@ -15,10 +15,8 @@ namespace penstock::broker::quota {
 // What one call adds to each quota.
 class Request {
  public:
-  // Adds a task. `queue` gets the warning of a rejection. The bytes do not count in the quotas of `source`, the queue
-  // that the task leaves.
-  void Add(const std::vector<Account*>& accounts, const QueueState& queue, uint64_t spec_bytes,
-           const QueueState* source = nullptr);
+  // Adds a task. The bytes do not count in the quotas of `source`, the queue that the task leaves.
+  void Add(const std::vector<Account*>& accounts, uint64_t spec_bytes, const QueueState* source = nullptr);
   // Both return ResourceExhausted, and charge nothing.
   absl::Status CheckBytes(CoreContext& context) const;
   absl::Status Check(CoreContext& context) const;
@@ -26,7 +24,6 @@ class Request {
  private:
   struct Share {
     Account* account = nullptr;
-    const QueueState* queue = nullptr;
     uint64_t tasks = 0;
     uint64_t bytes = 0;
   };

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "broker/core/conditions/failures.h"
 #include "broker/core/state/queue_metadata.h"
-#include "broker/core/warnings/warnings.h"
 #include "broker/model/chosen_settings.h"
 #include "broker/storage/task_records.h"
 #include "common/name_hash.h"
@@ -55,7 +55,7 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
   for (const std::string& principal : queue.settings.dead_letter_owner) record.add_dead_letter_owner(principal);
   for (const std::string& principal : queue.settings.events_owner) record.add_events_owner(principal);
   WriteMetadata(*queue.metadata, &record);
-  warnings::WriteRecord(queue, &record);
+  conditions::WriteFailures(queue, &record);
   record.set_draining(queue.draining);
   record.set_cache_generation(queue.cache_generation);
   record.set_create_time(queue.create_time);
@@ -109,7 +109,8 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
   queue->settings.dead_letter_owner.assign(record.dead_letter_owner().begin(), record.dead_letter_owner().end());
   queue->settings.events_owner.assign(record.events_owner().begin(), record.events_owner().end());
   queue->metadata = ReadMetadata(record);
-  warnings::ReadRecord(record, queue);
+  conditions::ReadFailures(record, queue);
+  queue->has_stored_warnings = !record.warnings().empty();
   queue->draining = record.draining();
   queue->cache_generation = record.cache_generation();
   queue->create_time = record.create_time();

@@ -39,7 +39,7 @@
 #include "broker/model/task_stats.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
-#include "broker/model/warnings.h"
+#include "broker/model/queue_conditions.h"
 #include "broker/storage/history.h"
 
 namespace penstock::internal::v1 {
@@ -90,7 +90,8 @@ struct QueueState {
   }
 
   std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
-  std::shared_ptr<const QueueWarnings> warnings = nullptr;
+  conditions::Recent recent;
+  bool has_stored_warnings = false;  // its record is of format 6, and may name tasks that get erased
   uint64_t cache_generation = 0;  // see result_cache/README.md
   usage::QueueTotals totals;
   std::vector<quota::Account*> quotas;

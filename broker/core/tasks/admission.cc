@@ -193,7 +193,7 @@ absl::Status Admission::CheckStepQueues(const NewTask& graph) {
     if (context_.quotas.any() && !task.queue().empty() && task.queue() != graph.queue) {
       const QueueState* root = context_.state.FindQueue(graph.queue);
       quota::Request request;
-      request.Add(context_.quotas.Covering(task.queue()), *root, task.ByteSizeLong(), root);
+      request.Add(context_.quotas.Covering(task.queue()), task.ByteSizeLong(), root);
       RETURN_IF_ERROR(request.Check(context_));
     }
     QueueState* queue = task.queue() == graph.queue ? nullptr : context_.state.FindQueue(task.queue());
@@ -305,7 +305,7 @@ absl::Status Admission::CheckQuotas(const QueueState* source) {
   quota::Request request;
   for (const Candidate& candidate : candidates_) {
     const QueueState& queue = *candidate.place.queue;
-    if (candidate.adds_task || !candidate.keeps_holder) request.Add(queue.quotas, queue, candidate.bytes, source);
+    if (candidate.adds_task || !candidate.keeps_holder) request.Add(queue.quotas, candidate.bytes, source);
   }
   return request.Check(context_);
 }
@@ -389,6 +389,8 @@ absl::Status Admission::Judge(Need* need, bool may_drop) {
                                       queue.name, queue.waiting(), need->tasks, settings.max_waiting, remedy),
                           retry);
     }
+    need->queue->recent.rejection_time = context_.now.wall;
+    need->queue->recent.rejected_bytes = need->bytes;
     return LimitReached(
         "max_waiting_bytes",
         fmt::format("queue {} is full: {} waiting and {} new bytes exceed its max_waiting_bytes of {}; {}", queue.name,
@@ -461,7 +463,7 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
   const bool enters_quota = source == nullptr || source->quotas != queue.quotas;
   if (moves || grows) {
     quota::Request request;
-    request.Add(queue.quotas, queue, task.spec.size(), grows ? nullptr : source);
+    request.Add(queue.quotas, task.spec.size(), grows ? nullptr : source);
     RETURN_IF_ERROR(enters_quota ? request.Check(context_) : request.CheckBytes(context_));
     RETURN_IF_ERROR(usage::CheckRoom(context_, place.queue, 1, task.spec.size()));
   }

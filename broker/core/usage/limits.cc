@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "broker/core/warnings/warnings.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 
@@ -20,20 +19,13 @@ absl::Status CheckRoom(CoreContext& context, QueueState* queue, uint64_t tasks, 
                                     "smaller batch, or raise the limit",
                                     added, queue->name, limit));
   }
-  warnings::Raise(context, *queue, "stored-bytes-limit", "", [] {
-    return "tasks were rejected because the queue reached max_stored_bytes, which includes finished tasks; delete "
-           "tasks, shorten their retention, or raise the limit";
-  });
+  queue->recent.rejection_time = context.now.wall;
+  queue->recent.rejected_bytes = added;
   return LimitReached("max_stored_bytes",
                       fmt::format("queue {} is full: {} stored and {} new bytes exceed its max_stored_bytes of {}; "
                                   "retry later, delete finished tasks, or raise the limit",
                                   queue->name, stored, added, limit),
                       absl::Seconds(1));
-}
-
-void ReviewLimits(CoreContext& context, const QueueState& queue, const QueueSettings& before) {
-  const QueueSettings& settings = queue.settings;
-  if (settings.max_stored_bytes != before.max_stored_bytes) warnings::Clear(context, queue, "stored-bytes-limit", "");
 }
 
 }  // namespace penstock::broker::usage

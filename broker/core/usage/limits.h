@@ -27,9 +27,6 @@ inline Span CapRetention(const CoreContext& context, const QueueState& queue, Sp
   return limit == 0 || requested <= limit ? requested : limit;
 }
 
-// Updates the warnings after a queue's settings have changed.
-void ReviewLimits(CoreContext& context, const QueueState& queue, const QueueSettings& before);
-
 }  // namespace penstock::broker::usage
 
 #endif  // PENSTOCK_BROKER_CORE_USAGE_LIMITS_H_

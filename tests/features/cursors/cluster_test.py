@@ -25,7 +25,7 @@ class Cluster(CursorCase, TaskCluster):  # type: ignore[misc]  # both fixtures d
         self.lead("c", "b")
         self.use("a")
         self.assertEqual(self.listed(), ["s,apart", "s,q"])
-        self.assertIn("source s of queue apart has a gap: 7 records", self.problems())
+        self.assertIn("source s: it has a gap: 7 records", self.problems())
         self.assertEqual(self.report(queue="apart"), owner)
         self.call("AcknowledgeGaps", queue="apart", name="s")
         self.assertNotIn("gap", self.problems())

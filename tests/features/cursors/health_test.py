@@ -126,7 +126,7 @@ class Health(CursorCase, CliCase):
         self.assertLessEqual(len(self.sources()[0]["relays"]), 32)
         for number in range(11):
             self.report("down", name=str(number))
-        self.assertIn("more messages about sources", self.problems())
+        self.assertEqual(self.problems().count(": it is down"), 11)
         self.refused("resource_exhausted", self.report, name="more")
 
 

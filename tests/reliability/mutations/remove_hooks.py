@@ -30,6 +30,7 @@ HOOKS = {
     "unique keys": r"(?:Release|Drop|Move|Pass|Retake)UniqueKey\w*",
     "output streams": r"streams_->\w+",
     "files": r"files_->(?:attachments\(\)\.\w+|Ended|Deleted|ReplaceInputs)",
+    "schedule runs": r"context_\.schedule_runs\.(?:Ended|Redriven|Deleted)",
     "parked tasks": r"Unpark",
     "FIFO keys": r"ReleaseKey|MoveHold|context_\.state\.(?:Put|Remove)Hold",
 }

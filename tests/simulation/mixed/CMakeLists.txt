@@ -1,7 +1,7 @@
 penstock_test(mixed_simulation_test TIMEOUT 900
   SOURCES census.cc combinations_test.cc context.cc handler.cc invariants.cc operator.cc producer.cc pull_worker.cc
           simulation_test.cc specs.cc stream_worker.cc workload.cc
-          deployer.cc pins.cc release_checks.cc releases_test.cc
+          deployer.cc scheduler.cc pins.cc release_checks.cc releases_test.cc
           follow_ups_test.cc single_attempt_test.cc stuck_cleanup_test.cc stuck_handlers_test.cc unique_keys_test.cc
           stored_bytes_test.cc quota_test.cc
           key_index_test.cc key_scope_test.cc superseded_test.cc blocked_keys_test.cc
@@ -10,7 +10,7 @@ penstock_test(mixed_simulation_test TIMEOUT 900
           files.cc output.cc output_test.cc
           send_budget_test.cc
           dead_hooks_test.cc timeouts_test.cc
-          UNIT deploy_hooks_test.cc signal_with_start_test.cc
+          UNIT conditions_test.cc deploy_hooks_test.cc signal_with_start_test.cc
   DEPENDS penstock_cluster_simulation penstock_test_core
   LABELS quick reliability
   COST 30)

@@ -77,6 +77,20 @@ void Operator::ActOnTask(TaskId task) {
   }
 }
 
+void Operator::CheckConditions(const std::string& queue) {
+  context_.Call(QueueCommand{Ticket(), QueueVerb::kGet, queue, {}}, [this](const Reply& reply) {
+    const auto* got = std::get_if<QueueReply>(&reply.value);
+    if (got == nullptr) return;
+    for (const conditions::Failing& failing : got->queue.conditions.failing) {
+      context_.Count("queue reported as failing");
+      if (failing.failed < 3 || failing.failed > failing.attempts || failing.task.empty() ||
+          failing.failed > got->queue.counters.failed_total) {
+        context_.world.OnProblem("conditions", "implausible failures in queue " + got->queue.name);
+      }
+    }
+  });
+}
+
 void Operator::Erase() {
   SimRandom& random = context_.random;
   Ledger& ledger = context_.ledger;
@@ -161,7 +175,7 @@ void Operator::ActOnQueue(const std::string& queue) {
     case 5:
       return Send("invalidate", result_cache::InvalidateCommand{Ticket(), queue, std::nullopt});
     case 6:
-      Send("dismiss", DismissWarningCommand{Ticket(), queue, "changed-output-replay", /*ignore=*/random.OneIn(2)});
+      CheckConditions(queue);
       return Send("reset circuits", ThrottleCommand{Ticket(), ThrottleVerb::kReset, kBreaker, nullptr});
     case 7:
       context_.failing_group = random.OneIn(2) ? random.Pick(kTenants) : "";

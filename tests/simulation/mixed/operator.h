@@ -24,6 +24,7 @@ class Operator {
   void ActOnTask(TaskId task);
   void ActOnQueue(const std::string& queue);
   void Update(TaskId task);
+  void CheckConditions(const std::string& queue);
   void Erase();
   void Signal(TaskId task);
   void Explain(TaskId task);

@@ -175,7 +175,6 @@ TEST_F(OutputTest, ALateCheckpointFromAFrameIsIgnored) {
   input.progress_reports.push_back({task_, tokens_.at(task_), 0, "", "old"});
   EXPECT_EQ(Send(input).session_messages.at(0).deliveries.at(0).checkpoint_data(), "new");
   EXPECT_EQ(Stream(), "ab<1,1,>");
-  EXPECT_EQ(WarningCodes(), "");
 }
 
 TEST_F(OutputTest, ALostCheckpointKeepsNothing) {

@@ -133,14 +133,6 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
     return std::get<QueueReply>(Do(QueueCommand{{}, QueueVerb::kGet, name, {}}).value).queue;
   }
 
-  std::string WarningCodes() {
-    std::string codes;
-    if (const auto warnings = GetQueue().warnings) {
-      for (const Warning& warning : warnings->raised) codes += warning.code;
-    }
-    return codes;
-  }
-
   void ExpectWaitsFor(TaskId task, WaitReason::Code code, TaskId other) {
     const WaitReason reason = std::get<ExplainReply>(Do(ExplainTaskCommand{{}, task}).value).reasons.at(0);
     EXPECT_EQ(reason.code, code) << reason.text;

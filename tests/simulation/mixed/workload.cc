@@ -99,6 +99,7 @@ void Workload::SetUp(size_t index) {
     });
   }
   producer_.Tick();
+  scheduler_.Tick();
   operator_.Tick();
   for (StreamWorker& worker : workers_) worker.Tick();
   for (PullWorker& poller : pollers_) poller.Poll();
@@ -132,6 +133,7 @@ void Workload::Check() {
   }
   CheckInvariants(context_, census_);
   CheckFiles(context_, census_, world.broker().store());
+  CheckScheduleRuns(context_, census_, world.broker().store());
   CheckReleases(context_, census_, world.broker().store());
   if (UsesReleases(world.config().seed) && context_.Misbehaves(15)) CheckReleasesAfterRebuild(context_);
 }
