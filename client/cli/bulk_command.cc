@@ -77,6 +77,7 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
         ->excludes("--state");
   }
   AddTaskFilterOptions(command, &arguments.filter);
+  if (action != v1::BULK_ACTION_CANCEL) command.remove_option(command.get_option("--worker"));
   command.get_option("--queue")->required();
   AddTexts(
       command, "--id", [ids = &arguments.ids](const std::string& id) { ids->push_back(id); }, "TASK",
@@ -96,7 +97,7 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
     AddField(command, spec, "--to QUEUE", "target_queue",
              "Move the tasks to this queue [the queue from which each was dead-lettered]");
   }
-  AddField(command, spec, "--dry-run", "dry_run", "Count the matching tasks without changing them");
+  AddField(command, spec, "--dry-run", "dry_run", "Count the matching tasks by state without changing them");
   command.add_flag("--wait", arguments.wait, "Show progress until the job finishes (the default)");
   command.add_flag("--detach", arguments.detach, "Print the job ID and exit while the job runs on the broker");
   if (action != v1::BULK_ACTION_RETRY) command.add_flag("--yes", arguments.yes, "Skip the confirmation prompt");
@@ -207,7 +208,7 @@ void AddBulkCommands(const CommandGroup& root) {
                  v1::TASK_STATE_BLOCKED},
                 "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
                 "penstock bulk cancel --queue mail --where 'payload.customer == 42' --reason \"opted out\" --yes");
-  AddBulkAction(group, v1::BULK_ACTION_RETRY, "Run scheduled, retryable and stopped tasks now, and redrive dead tasks",
+  AddBulkAction(group, v1::BULK_ACTION_RETRY, "Run failed and stopped tasks now, and scheduled tasks on request",
                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD, v1::TASK_STATE_BLOCKED},
                 "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
                 "penstock bulk retry --queue mail --state retryable --limit 10");

@@ -1,12 +1,15 @@
 #include "client/cli/bulk_run.h"
 
 #include <algorithm>
+#include <map>
 
+#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "client/cli/calls.h"
 #include "client/cli/deletion.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
+#include "client/cli/task_view.h"
 #include "common/clock.h"
 #include "common/status.h"
 #include "common/units.h"
@@ -108,6 +111,9 @@ void NoteBulkWarnings(CommandContext& context, const v1::BulkJob& job) {
     // `bulk delete` has said this, with the option to use, before it started the job.
     if (!warning.starts_with("completed tasks, and cancelled ones")) context.Note("warning: " + Printable(warning));
   }
+  if (job.not_due() > 0) {
+    context.Note("to start scheduled or snoozed tasks early, select them with --state scheduled,retryable or --id");
+  }
   NoteCompensated(context, job.compensated_workflow_ids());
 }
 
@@ -125,13 +131,30 @@ std::string ObsoleteSuffix(uint64_t superseded, uint64_t expired) {
   return text.empty() ? "" : " (" + text + ")";
 }
 
+std::string StatesSuffix(const v1::BulkJob& job) {
+  std::map<v1::TaskState, uint64_t> counts;
+  for (const v1::StateCount& count : job.matched_states()) counts[count.state()] = count.count();
+  const auto append = [](std::string* out, const auto& count) {
+    *out += FormatCount(count.second) + " " + StateWord(count.first);
+  };
+  return counts.empty() ? "" : " (" + absl::StrJoin(counts, ", ", append) + ")";
+}
+
 std::string BulkCounts(const v1::BulkJob& job) {
-  std::string fitted = fmt::format("{} matched, {} scanned", CountOf(job.matched(), "task"), FormatCount(job.seen()));
+  std::string fitted = fmt::format("{} matched{}, {} scanned", CountOf(job.matched(), "task"), StatesSuffix(job),
+                                   FormatCount(job.seen()));
+  if (job.not_due() > 0)
+    fitted += fmt::format("; {} left waiting", CountOf(job.not_due(), "scheduled or snoozed task"));
+  if (job.without_input() > 0)
+    fitted += fmt::format("; {} without a kept input cannot be rerun", CountOf(job.without_input(), "task"));
   if (job.running() > 0) fitted += fmt::format("; {} not included", CountOf(job.running(), "running task"));
   fitted += RelatedSuffix(job.related(), job.spec().dry_run());
   if (job.spec().dry_run()) return fitted;
-  return fmt::format("{} {}, {} skipped{}; {}", FormatCount(job.changed()), DoneWord(job.spec().action()),
-                     FormatCount(job.skipped()), ObsoleteSuffix(job.superseded(), job.expired()), fitted);
+  const std::string asked =
+      job.asked_to_stop() > 0 ? fmt::format(", {} asked to stop", FormatCount(job.asked_to_stop())) : "";
+  return fmt::format("{} {}{}, {} skipped{}; {}", FormatCount(job.changed() - job.asked_to_stop()),
+                     DoneWord(job.spec().action()), asked, FormatCount(job.skipped()),
+                     ObsoleteSuffix(job.superseded(), job.expired()), fitted);
 }
 
 std::string BulkStateWord(v1::BulkJobState state) { return Word(v1::BulkJobState_Name(state), "BULK_JOB_STATE_"); }

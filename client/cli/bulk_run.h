@@ -25,6 +25,8 @@ void NoteCompensated(CommandContext& context, const google::protobuf::RepeatedPt
 
 // "333 cancelled, 2 skipped; 335 tasks fitted, 1,000 seen".
 std::string BulkCounts(const v1::BulkJob& job);
+// Of a dry run, as in " (7 retryable, 3 dead)"; empty if no task has matched.
+std::string StatesSuffix(const v1::BulkJob& job);
 // Why a redrive has left tasks alone, as in " (2 superseded, 1 expired)"; empty if both are 0.
 std::string ObsoleteSuffix(uint64_t superseded, uint64_t expired);
 // "running".

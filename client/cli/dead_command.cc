@@ -41,6 +41,7 @@ struct Choice {
 
 void AddChoiceOptions(CLI::App& command, Choice* out) {
   AddTaskFilterOptions(command, &out->filter);
+  command.remove_option(command.get_option("--worker"));
   command.add_flag("--all", out->all, "Select all matching dead tasks");
   AddNumber(command, "--limit", &out->limit, 1, 1'000'000'000, "Select at most this many dead tasks");
 }
@@ -219,7 +220,7 @@ absl::StatusOr<int> PurgeDead(CommandContext& context, const Choice& given) {
 }  // namespace
 
 void AddDeadCommands(const CommandGroup& root) {
-  const CommandGroup group = root.AddGroup("dead", "Inspect, redrive and purge dead tasks (the dead-letter queue)",
+  const CommandGroup group = root.AddGroup("dead", "Inspect, redrive and purge dead (permanently failed) tasks",
                                            "penstock dead list\n"
                                            "penstock dead show 0000000004000\n"
                                            "penstock dead redrive --queue mail --all");

@@ -6,7 +6,6 @@
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
 #include "client/cli/task_filter_options.h"
-#include "client/lookup/keys.h"
 #include "common/random.h"
 #include "common/status.h"
 #include "common/units.h"
@@ -18,7 +17,7 @@ namespace {
 // Starts the job on the given tasks, on those of a dry run, or else on all that match.
 absl::StatusOr<v1::BulkJob> StartJob(CommandContext& context, const v1::BulkJobSpec& spec,
                                      const std::vector<std::string>& ids, const std::string& dry_run = "") {
-  // In StartBulkJob, an older broker would ignore the unique key and change every task.
+  // StartBulkJob rejects a unique key.
   const bool by_key = !spec.filter().unique_key().empty();
   if (ids.empty() && dry_run.empty() && !by_key) {
     v1::StartBulkJobRequest request;
@@ -32,12 +31,8 @@ absl::StatusOr<v1::BulkJob> StartJob(CommandContext& context, const v1::BulkJobS
   request.set_request_id(RandomHexId());
   request.mutable_task_ids()->Assign(ids.begin(), ids.end());
   request.set_dry_run_job_id(dry_run);
-  const auto response = Call(context, &BulkStub::StartSelectedBulkJob, request);
-  if (absl::IsUnimplemented(response.status())) {
-    return absl::UnimplementedError("nothing was changed: the broker is too old to act on selected tasks; upgrade it");
-  }
-  if (!response.ok()) return by_key ? key_lookup::ExplainError(response.status()) : response.status();
-  return response->job();
+  ASSIGN_OR_RETURN(const auto response, Call(context, &BulkStub::StartSelectedBulkJob, request));
+  return response.job();
 }
 
 absl::StatusOr<v1::BulkJob> CountTasks(CommandContext& context, v1::BulkJobSpec spec,
@@ -67,7 +62,6 @@ absl::Status ConfirmJob(CommandContext& context, bool yes, const v1::BulkJobSpec
 
 absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::BulkJobSpec& spec,
                                          const BulkRunOptions& options) {
-  if (!spec.filter().dead_letter_source().empty()) RETURN_IF_ERROR(CheckFilterSupport(context, spec.filter()));
   // A retry can be undone by a cancel; the other actions cannot.
   const bool confirms = !spec.dry_run() && spec.action() != v1::BULK_ACTION_RETRY;
   const bool selects = !options.ids.empty() || !spec.filter().text().empty() || !spec.filter().parent().empty() ||
@@ -75,11 +69,10 @@ absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::Bulk
                        (confirms && context.Prompts(options.yes));
   std::string tasks = spec.limit() > 0 ? fmt::format("at most {} tasks", spec.limit()) : "tasks";
   v1::BulkJob counted;
-  // An old broker would ignore these filters, even in a dry run, but it rejects a selection.
   const bool counts = selects && (!spec.dry_run() || options.ids.empty());
   if (counts) {
     ASSIGN_OR_RETURN(counted, CountTasks(context, spec, options.ids));
-    tasks = CountOf(counted.matched(), "task");
+    tasks = CountOf(counted.matched(), "task") + StatesSuffix(counted);
     if (const uint64_t related = counted.related().deleted() + counted.related().pending(); related > 0) {
       tasks += fmt::format(" (children and events: {})", FormatCount(related));
     }
@@ -88,8 +81,13 @@ absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::Bulk
       context.Note(
           fmt::format("Skipping {}; cancel or wait, then delete again.", CountOf(counted.running(), "running task")));
     }
-    if (counted.skipped() > 0)
-      context.Note(fmt::format("Skipping {}: not found or not matching.", CountOf(counted.skipped(), "given task")));
+    if (confirms && counted.without_input() > 0) {
+      context.Note(fmt::format("Skipping {} whose input was not kept.", CountOf(counted.without_input(), "task")));
+    }
+    if (counted.skipped() > counted.without_input()) {
+      context.Note(fmt::format("Skipping {}: not found or not matching.",
+                               CountOf(counted.skipped() - counted.without_input(), "given task")));
+    }
   }
   if (confirms) RETURN_IF_ERROR(ConfirmJob(context, options.yes, spec, tasks));
   ASSIGN_OR_RETURN(const v1::BulkJob job,
@@ -106,10 +104,14 @@ absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::Task
   *spec.mutable_filter() = filter;
   spec.set_limit(limit);
   ASSIGN_OR_RETURN(const v1::BulkJob counted, CountTasks(context, spec, {}));
-  RETURN_IF_ERROR(ConfirmJob(context, /*yes=*/false, spec, std::string(also) + CountOf(counted.matched(), "task")));
+  RETURN_IF_ERROR(ConfirmJob(context, /*yes=*/false, spec,
+                             std::string(also) + CountOf(counted.matched(), "task") + StatesSuffix(counted)));
   if (recheck) RETURN_IF_ERROR(recheck());
   ASSIGN_OR_RETURN(const v1::BulkJob started, StartJob(context, spec, {}, counted.job_id()));
   ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilDone(context, started));
+  if (job.skipped() > 0) {
+    context.Note(fmt::format("Skipped {} that changed after the count.", CountOf(job.skipped(), "task")));
+  }
   if (job.related().kept() == 0) return job.changed();
   NoteBulkWarnings(context, job);
   return absl::FailedPreconditionError(

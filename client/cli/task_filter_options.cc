@@ -2,12 +2,10 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_join.h"
-#include "client/cli/calls.h"
 #include "client/cli/deletion.h"
 #include "client/cli/output.h"
 #include "client/cli/task_view.h"
 #include "client/proto_time.h"
-#include "common/status_details.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -43,6 +41,7 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
       ->check(RejectEmpty);
   add("--workflows", "workflows", "Match only graphs and tasks with durable steps");
   add("--release RELEASE", "release", "Match workflows that are pinned to this release")->check(RejectEmpty);
+  add("--worker NAME", "worker", "Match the tasks that this worker is running")->check(RejectEmpty);
   add("--stopped", "stopped", "Match only workflows that their code cannot continue");
   AddMoment(command, "--created-after", &out->created_after,
             "Match tasks enqueued at or after this time; a duration such as 2h means that long ago");
@@ -75,22 +74,6 @@ absl::Status CheckEmptyOption(CommandContext& context, const TaskFilterOptions& 
   return absl::OkStatus();
 }
 
-absl::Status CheckFilterSupport(CommandContext& context, const v1::TaskFilter& filter) {
-  if (filter.unique_key().empty() && filter.dead_letter_source().empty()) return absl::OkStatus();
-  // Both fields are from the same release. Only a broker that knows them rejects this key as too long.
-  const auto probe = [&](auto method, auto request) {
-    request.mutable_filter()->set_queue(filter.queue());
-    request.mutable_filter()->set_unique_key(std::string(257, '-'));
-    request.set_page_size(1);
-    return Call(context, method, request).status();
-  };
-  const absl::Status status = filter.queue().empty() ? probe(&TaskStub::SearchTasks, v1::SearchTasksRequest())
-                                                     : probe(&TaskStub::ListTasks, v1::ListTasksRequest());
-  if (status.ok())
-    return absl::UnimplementedError("the broker cannot filter by unique key or dead-letter source; upgrade it");
-  return FieldOf(status) == "filter.unique_key" ? absl::OkStatus() : status;
-}
-
 std::string Describe(const v1::TaskFilter& filter) {
   std::vector<std::string> parts;
   if (absl::c_equal(filter.states(), DeletableStates())) {
@@ -112,6 +95,7 @@ std::string Describe(const v1::TaskFilter& filter) {
   add("with key", filter.key());
   add("in group", filter.group());
   add("children of", filter.parent());
+  add("running on worker", filter.worker());
   add("pinned to release", filter.release());
   add("dead-lettered from", filter.dead_letter_source() == "*" ? "any queue" : filter.dead_letter_source());
   add_time("created since", filter.has_start_create_time(), filter.start_create_time());

@@ -30,8 +30,6 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out);
 v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now);
 // An empty value, as from an unset shell variable, fails a bulk job, and causes a warning in a list.
 absl::Status CheckEmptyOption(CommandContext& context, const TaskFilterOptions& options, bool is_job);
-// Unimplemented if the broker would ignore the unique key or the dead-letter source, and so match too many tasks.
-absl::Status CheckFilterSupport(CommandContext& context, const v1::TaskFilter& filter);
 // What it says for people: "dead, of type mail.send, payload.customer == 42"; of an empty one "all".
 std::string Describe(const v1::TaskFilter& filter);
 

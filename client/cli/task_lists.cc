@@ -47,6 +47,7 @@ absl::StatusOr<std::vector<std::string>> QueuesOf(CommandContext& context, const
   if (!filter.queue().empty()) return std::vector<std::string>{filter.queue()};
   std::vector<std::string> queues;
   const auto look = [&](const v1::Queue& queue) {
+    if (!filter.worker().empty() && queue.stats().running() == 0) return;
     const auto may_have = [&](int state) { return MayHave(queue.stats(), state); };
     if ((dead_letters && !queue.dead_letter_sources().empty()) || filter.states().empty() ||
         std::any_of(filter.states().begin(), filter.states().end(), may_have)) {
@@ -74,7 +75,6 @@ void AddLastErrorColumn(const v1::Task& task, Row* row) {
 template <class Request, class Response, class Visit>
 absl::StatusOr<std::string> WalkTasks(CommandContext& context, const ListArguments& arguments, const PageOptions& page,
                                       Method<TaskStub, Request, Response> method, const Request& request, Visit visit) {
-  RETURN_IF_ERROR(CheckFilterSupport(context, request.filter()));
   if (!arguments.dead_letters) return WalkPages(context, page, method, request, &Response::tasks, visit);
   const bool follow = !arguments.filter.filter.queue().empty();
   ASSIGN_OR_RETURN(const std::vector<v1::TaskFilter> more, DeadLetterFilters(context, request.filter(), follow));
@@ -125,11 +125,6 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
   const bool group_in_all_queues = !given.group().empty() && given.queue().empty() && !arguments.dead_letters;
   if (arguments.newest || given.workflows() || !given.text().empty() || group_in_all_queues)
     return ListNewest(context, arguments);
-  if (const std::string& parent = arguments.filter.filter.parent(); !parent.empty()) {
-    // An older broker would ignore the parent and list every task. The parent itself may be deleted or unreadable.
-    const absl::Status status = Call(context, &WorkflowStub::GetWorkflow, parent).status();
-    if (!absl::IsNotFound(status) && !absl::IsPermissionDenied(status)) RETURN_IF_ERROR(Annotate(status, "--parent"));
-  }
   RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*is_job=*/false));
   v1::ListTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());  // the same for all pages
@@ -187,6 +182,7 @@ void AddTaskListCommand(const CommandGroup& group) {
                 "penstock task list --queue mail --state running\n"
                 "penstock task list --unique-key order-2001\n"
                 "penstock task list --group acme\n"
+                "penstock task list --worker mailer@host7\n"
                 "penstock task list --queue mail --state dead,retryable --error timeout --created-after 2h\n"
                 "penstock task list --queue mail --where 'payload.customer == 42 && payload.plan != \"free\"'\n"
                 "penstock task list --queue mail --state retryable --limit 0 -o name | xargs penstock task retry",
@@ -219,6 +215,7 @@ void AddDeadListCommand(const CommandGroup& group) {
   arguments.dead_letters = true;
   arguments.filter.filter.add_states(v1::TASK_STATE_DEAD);
   AddTaskFilterOptions(list, &arguments.filter);
+  list.remove_option(list.get_option("--worker"));
   list.add_flag("--newest", arguments.newest, "List the newest tasks first, with run time and payload preview");
   AddPageOptions(list, &arguments.page);
 }

@@ -113,8 +113,8 @@ void SimBulk::Do(BulkEffects effects) {
   }
   for (BulkCheck& check : effects.checks) {
     world_.Cover(Point::kBulkChecked);
-    const auto tell = [this, heard = std::move(check.heard)](const absl::StatusOr<std::vector<BulkFate>>& fates) {
-      if (fates.ok() && std::find(fates->begin(), fates->end(), BulkFate::kChanged) != fates->end()) {
+    const auto tell = [this, heard = std::move(check.heard)](const absl::StatusOr<std::vector<CheckedTask>>& fates) {
+      if (fates.ok() && std::ranges::contains(*fates, BulkFate::kChanged, &CheckedTask::fate)) {
         world_.Cover(Point::kBulkUncounted);
       }
       Told([&](const Now&, BulkEffects*) { return heard(fates); });

@@ -1,6 +1,7 @@
 #include "broker/api/bulk/bulk_calls.h"
 
 #include <algorithm>
+#include <array>
 #include <string>
 #include <utility>
 #include <vector>
@@ -94,17 +95,25 @@ void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBul
 absl::Status AddSelection(const v1::StartSelectedBulkJobRequest& request, BulkOrder* order) {
   constexpr int kTaskIdsMax = 100'000;
   const bool by_key = !request.spec().filter().unique_key().empty();
-  if (by_key && request.task_ids().empty() && request.dry_run_job_id().empty()) return absl::OkStatus();
-  if (request.task_ids().empty() == request.dry_run_job_id().empty()) {
-    return BadField(FieldPath("task_ids"), "set either task_ids or dry_run_job_id");
+  const std::array given = {!request.task_ids().empty(), !request.seen_tasks().empty(),
+                            !request.dry_run_job_id().empty()};
+  const auto sources = absl::c_count(given, true);
+  if (by_key && sources == 0) return absl::OkStatus();
+  if (sources != 1) return BadField(FieldPath("task_ids"), "set either task_ids, seen_tasks or dry_run_job_id");
+  if (request.task_ids_size() + request.seen_tasks_size() > kTaskIdsMax) {
+    return BadField(FieldPath(request.task_ids().empty() ? "seen_tasks" : "task_ids"),
+                    "must have at most 100,000 entries");
   }
-  if (request.task_ids_size() > kTaskIdsMax)
-    return BadField(FieldPath("task_ids"), "must have at most 100,000 entries");
   RETURN_IF_ERROR(CheckSize(FieldPath("dry_run_job_id"), request.dry_run_job_id(), 0, kJobIdMax));
   auto selection = std::make_shared<TaskSelection>();
   for (int i = 0; i < request.task_ids_size(); ++i) {
     ASSIGN_OR_RETURN(const TaskId task, CheckTaskId(FieldPath("task_ids", i), request.task_ids(i)));
     selection->Add(task);
+  }
+  for (int i = 0; i < request.seen_tasks_size(); ++i) {
+    const FieldPath at("seen_tasks", i);
+    ASSIGN_OR_RETURN(const TaskId task, CheckTaskId(FieldPath(at, "task_id"), request.seen_tasks(i).task_id()));
+    selection->Add(task, request.seen_tasks(i));
   }
   order->dry_run_id = request.dry_run_job_id();
   order->selection_hash = HashId(order->dry_run_id + selection->Encode()).low;
@@ -121,8 +130,9 @@ v1::StartBulkJobRequest WithoutSelection(const v1::StartSelectedBulkJobRequest& 
 
 void StartSelectedBulkJob(Api& api, const v1::StartSelectedBulkJobRequest& request,
                           v1::StartSelectedBulkJobResponse* response, Call& call) {
+  const bool names_ids = !request.task_ids().empty() || !request.seen_tasks().empty();
   absl::StatusOr<BulkOrder> order =
-      ToOrder(WithoutSelection(request), api.context.limits, api.context.ReadingNow().now);
+      ToOrder(WithoutSelection(request), api.context.limits, api.context.ReadingNow().now, names_ids);
   const absl::Status status = order.ok() ? AddSelection(request, &*order) : order.status();
   if (!status.ok()) return call.End(status);
   order->grant = GrantOf(call.pass());
@@ -235,11 +245,12 @@ std::string WordOf(v1::BulkAction action) {
 absl::Status CheckJobId(std::string_view id) { return CheckSize(FieldPath("job_id"), id, 1, kJobIdMax); }
 
 absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJobSpec& spec, const ApiLimits& limits,
-                                                               Time begin) {
+                                                               Time begin, bool leaves_not_due) {
   const FieldPath at("spec");
   const bool erases = erasure::Erases(spec);
   v1::TaskFilter fields = spec.filter();
   if (erases) fields.add_states(v1::TASK_STATE_RUNNING);  // to report them
+  if (leaves_not_due) fields.add_states(v1::TASK_STATE_SCHEDULED);
   ASSIGN_OR_RETURN(TaskFilter filter, TaskFilter::Make(FieldPath(at, "filter"), fields, limits));
   // An erasure must not miss a task that finishes while it runs.
   if (erases) filter.set_created_by(begin);
@@ -261,7 +272,8 @@ absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJob
   return std::make_shared<const TaskFilter>(std::move(filter));
 }
 
-absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const ApiLimits& limits, Time now) {
+absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const ApiLimits& limits, Time now,
+                                  bool names_ids) {
   const FieldPath at("spec");
   BulkOrder order;
   order.spec = request.spec();
@@ -291,13 +303,18 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
   RETURN_IF_ERROR(CheckTargetQueue(spec, limits));
   RETURN_IF_ERROR(CheckTargetRelease(spec));
   if (spec.filter().states().empty()) {
-    for (v1::TaskState state : StatesOf(spec.action())) spec.mutable_filter()->add_states(state);
+    order.leaves_not_due = spec.action() == v1::BULK_ACTION_RETRY && !names_ids;
+    for (v1::TaskState state : StatesOf(spec.action())) {
+      if (!order.leaves_not_due || state != v1::TASK_STATE_SCHEDULED) spec.mutable_filter()->add_states(state);
+    }
   }
-  ASSIGN_OR_RETURN(order.filter, ToBulkFilter(spec, limits, now));
+  ASSIGN_OR_RETURN(order.filter, ToBulkFilter(spec, limits, now, order.leaves_not_due));
   const auto& states = spec.filter().states();
   if (std::none_of(states.begin(), states.end(),
                    [&](int state) { return order.filter->MayFit(static_cast<v1::TaskState>(state)); })) {
-    return absl::FailedPreconditionError("spec.filter: no task can match, because completed tasks have no error");
+    return absl::FailedPreconditionError(
+        spec.filter().worker().empty() ? "spec.filter: no task can match, because completed tasks have no error"
+                                       : "spec.filter: no task can match, because only running tasks have a worker");
   }
   if (!request.request_id().empty()) order.request = HashId("b" + request.request_id());
   return order;

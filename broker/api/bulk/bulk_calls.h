@@ -29,15 +29,18 @@ struct BulkOrder {
   std::string dry_run_id = {};
   std::optional<uint64_t> selection_hash = {};
   std::optional<Grant> grant = {};
+  // A retry that names neither states nor IDs leaves scheduled and snoozed tasks waiting, and counts them.
+  bool leaves_not_due = false;
 };
 
 // `now` is partition time: what becomes of tasks later is none of the job's business.
-absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const ApiLimits& limits, Time now);
+absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const ApiLimits& limits, Time now,
+                                  bool names_ids = false);
 // Of a request about one job.
 absl::Status CheckJobId(std::string_view id);
-// The filter of a spec, as it was when the job began.
+// The filter of a spec, as it was when the job began. With `leaves_not_due` it also matches the tasks to be left.
 absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJobSpec& spec, const ApiLimits& limits,
-                                                               Time begin);
+                                                               Time begin, bool leaves_not_due = false);
 
 // The states of tasks that the action is for.
 std::vector<v1::TaskState> StatesOf(v1::BulkAction action);

@@ -22,6 +22,7 @@
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
+#include "google/protobuf/util/time_util.h"
 
 namespace penstock::broker {
 namespace {
@@ -56,23 +57,25 @@ Command CommandFor(const v1::BulkJob& job, TaskId task) {
 
 }  // namespace
 
-absl::StatusOr<std::vector<BulkFate>> ReadFates(const BulkInquiry& inquiry, TaskReader* reader) {
+absl::StatusOr<std::vector<CheckedTask>> ReadFates(const BulkInquiry& inquiry, TaskReader* reader) {
   if (reader == nullptr) return StoppingError();
-  std::vector<BulkFate> fates;
+  std::vector<CheckedTask> fates;
   std::set<std::string> keys;
   for (const std::optional<TaskSnapshot>& snapshot : inquiry.snapshots) {
     v1::Task task;
     const absl::Status status = reader->Read(*snapshot, inquiry.filter->parts(), &task);
     if (absl::IsNotFound(status) || absl::IsDataLoss(status)) {
-      fates.push_back(absl::IsNotFound(status) ? FateOf(inquiry.spec, nullptr, false) : BulkFate::kSkipped);
+      fates.push_back({absl::IsNotFound(status) ? FateOf(inquiry.spec, nullptr, false) : BulkFate::kSkipped});
       continue;
     }
     RETURN_IF_ERROR(status);
     ASSIGN_OR_RETURN(const bool fits, inquiry.filter->Fits(task, reader));
-    fates.push_back(FateOf(inquiry.spec, &task, fits && task.spec().queue() == inquiry.filter->queue()));
+    const bool changed = inquiry.selection != nullptr && inquiry.selection->HasChanged(snapshot->task, task);
+    const bool wanted = fits && !changed && task.spec().queue() == inquiry.filter->queue();
+    BulkFate fate = FateOf(inquiry.spec, &task, wanted, inquiry.leaves_not_due);
     const std::string& key = task.spec().key();
-    if (fates.back() == BulkFate::kToChange && !key.empty() && !keys.insert(key).second)
-      fates.back() = BulkFate::kToChangeInOrder;
+    if (fate == BulkFate::kToChange && !key.empty() && !keys.insert(key).second) fate = BulkFate::kToChangeInOrder;
+    fates.push_back({fate, task.state()});
   }
   return fates;
 }
@@ -92,6 +95,7 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
         return request.high == order.request.high && request.low == order.request.low;
       });
   if (stopping_ || !here_) return refuse(StoppingError());
+  AdoptSelectedStates(&order);
   if (same != jobs_.end()) {
     if (erasure::Redacted(same->second->view.spec()).SerializeAsString() !=
             erasure::Redacted(order.spec).SerializeAsString() ||
@@ -110,11 +114,8 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
                     options_.running_max),
         absl::Seconds(10)));
   }
-  if (!order.dry_run_id.empty()) {
-    const auto counted = CountedFor(order);
-    if (!counted.ok()) return refuse(counted.status());
-    order.selection = *counted;
-  }
+  const absl::StatusOr<Job> dry_run = order.dry_run_id.empty() ? Job() : DryRunOf(order);
+  if (!dry_run.ok()) return refuse(dry_run.status());
   const Time wall = ToMicros(now.wall);
   const Job job = std::make_shared<BulkJob>();
   // In the order of their beginning.
@@ -132,6 +133,14 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   job->filter = std::move(order.filter);
   job->selection = std::move(order.selection);
   job->selection_hash = order.selection_hash;
+  if (order.leaves_not_due) job->view.set_not_due(0);
+  if (const Job& counter = *dry_run; counter != nullptr) {
+    job->selection = counter->counted;
+    job->SetCountTime(google::protobuf::util::TimeUtil::TimestampToMicroseconds(counter->view.create_time()));
+    // The selection lacks the tasks that the dry run has left out.
+    if (counter->view.has_not_due()) job->view.set_not_due(counter->view.not_due());
+    job->view.set_without_input(counter->view.without_input());
+  }
   if (order.spec.keep_selection()) job->counted = std::make_shared<TaskSelection>();
   job->starting.push_back(std::move(done));
   jobs_.emplace(job->view.job_id(), job);
@@ -173,8 +182,18 @@ absl::StatusOr<BulkCore::Job> BulkCore::Find(const std::string& id) const {
   return found->second;
 }
 
-absl::StatusOr<std::shared_ptr<const TaskSelection>> BulkCore::CountedFor(const BulkOrder& order) const {
-  ASSIGN_OR_RETURN(const Job dry_run, Find(order.dry_run_id));
+void BulkCore::AdoptSelectedStates(BulkOrder* order) const {
+  const auto found = jobs_.find(order->dry_run_id);
+  if (!order->leaves_not_due || found == jobs_.end()) return;
+  const auto& states = found->second->view.spec().filter().states();
+  if (!std::ranges::equal(states, StatesOf(v1::BULK_ACTION_RETRY))) return;
+  // The order's TaskFilter already matches these states.
+  *order->spec.mutable_filter()->mutable_states() = states;
+  order->leaves_not_due = false;
+}
+
+absl::StatusOr<BulkCore::Job> BulkCore::DryRunOf(const BulkOrder& order) const {
+  ASSIGN_OR_RETURN(Job dry_run, Find(order.dry_run_id));
   const v1::BulkJobSpec spec = erasure::Redacted(dry_run->view.spec());
   if (!spec.keep_selection() || spec.action() != order.spec.action() ||
       spec.filter().SerializeAsString() != erasure::Redacted(order.spec).filter().SerializeAsString()) {
@@ -187,7 +206,7 @@ absl::StatusOr<std::shared_ptr<const TaskSelection>> BulkCore::CountedFor(const 
     return absl::FailedPreconditionError(
         "the selection has expired or was lost in a broker restart; nothing was changed, so count the tasks again");
   }
-  return dry_run->counted;
+  return dry_run;
 }
 
 absl::StatusOr<v1::BulkJob> BulkCore::Get(const std::string& id) const {
@@ -234,7 +253,7 @@ BulkCore::Jobs BulkCore::ReadJobs(const StoreReader& store, uint8_t partition, c
         if (key.ends_with(kSelectionSuffix)) {
           // It follows its job, which fails without it.
           const auto owner = jobs.find(std::string(key.substr(2, key.rfind('/') - 2)));
-          auto selection = record.ok() ? TaskSelection::Decode(record->selection()) : record.status();
+          auto selection = record.ok() ? TaskSelection::ReadFrom(*record) : record.status();
           if (owner != jobs.end() && selection.ok())
             owner->second->selection = std::make_shared<TaskSelection>(*std::move(selection));
           return true;
@@ -402,6 +421,9 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
                                   erasure::AddRelated(*refusal, job->view.mutable_related());
                                   job->Warn(erasure::WarningOf(erasure::Notice::kCleanup));
                                 }
+                                const auto* cancel = std::get_if<CancelReply>(&reply.value);
+                                if (cancel != nullptr && cancel->state != State::kCancelled)
+                                  job->view.set_asked_to_stop(job->view.asked_to_stop() + 1);
                                 const auto* retry = std::get_if<RetryReply>(&reply.value);
                                 if (retry != nullptr && retry->skipped != Obsolete::kNo)
                                   return OnObsolete(job, task, retry->skipped);
@@ -511,11 +533,11 @@ void BulkCore::OnPage(const Job& job, absl::StatusOr<TaskPage> page) {
     if (job->LimitReached()) break;
     const std::optional<TaskId> id = TaskId::Parse(task.task_id());
     if (!id || !IsToChange(view.spec(), task)) continue;
-    if (job->erases() && task.state() == v1::TASK_STATE_RUNNING) {
-      job->CountRunning();
+    if (const std::optional<BulkFate> reason = ReasonToLeave(view.spec(), view.has_not_due(), task)) {
+      job->CountLeft(*reason);
       continue;
     }
-    job->CountMatch(*id);
+    job->CountMatch(*id, task.state());
     if (orders && !job->key_order.Add(*id, task)) {
       job->Warn(
           "some tasks of a FIFO key were enqueued out of order; to preserve the order, select the tasks first: confirm "
@@ -607,6 +629,8 @@ void BulkCore::Inquire(const Job& job, BulkEffects* effects) {
     job->inquiry = std::make_shared<BulkInquiry>();
     job->inquiry->spec = job->view.spec();
     job->inquiry->filter = job->filter;
+    job->inquiry->selection = job->selection;
+    job->inquiry->leaves_not_due = job->view.has_not_due();
     job->inquiry->snapshots.resize(job->pending.size());
   }
   const std::shared_ptr<BulkInquiry> inquiry = job->inquiry;
@@ -638,27 +662,29 @@ void BulkCore::OnSnapshot(const Job& job, const std::shared_ptr<BulkInquiry>& in
 }
 
 void BulkCore::Check(const Job& job, BulkEffects* effects) {
-  effects->checks.push_back({job->inquiry, [this, job](const absl::StatusOr<std::vector<BulkFate>>& fates) {
+  effects->checks.push_back({job->inquiry, [this, job](const absl::StatusOr<std::vector<CheckedTask>>& fates) {
                                OnFates(job, fates);
                                return true;
                              }});
 }
 
-void BulkCore::OnFates(const Job& job, const absl::StatusOr<std::vector<BulkFate>>& fates) {
+void BulkCore::OnFates(const Job& job, const absl::StatusOr<std::vector<CheckedTask>>& fates) {
   job->step = BulkJob::Step::kCheck;
   if (!fates.ok()) return WaitOrFail(job, fates.status());
   job->inquiry.reset();
   const std::deque<TaskId> tasks = std::exchange(job->pending, {});
   const bool page_is_new = std::exchange(job->page_is_new, false);
-  job->page_repeats_key = std::count(fates->begin(), fates->end(), BulkFate::kToChangeInOrder) > 0;
+  job->page_repeats_key = std::ranges::contains(*fates, BulkFate::kToChangeInOrder, &CheckedTask::fate);
   for (size_t i = 0; i < fates->size(); ++i) {
-    const BulkFate fate = (*fates)[i];
+    const auto [fate, state] = (*fates)[i];
+    const bool changed = fate == BulkFate::kChanged || fate == BulkFate::kAskedToStop;
     // A selected task that is gone was probably deleted with its parent.
     const bool went_with_parent = page_is_new && fate == BulkFate::kChanged && job->view.related().deleted() > 0;
-    if (fate == BulkFate::kRunning) job->CountRunning();
+    job->CountLeft(fate);
     if (fate == BulkFate::kToChangeInOrder || fate == BulkFate::kToChange || went_with_parent) {
-      page_is_new ? job->CountMatch(tasks[i]) : job->pending.push_back(tasks[i]);
-    } else if (fate == BulkFate::kChanged && !page_is_new && !job->view.spec().dry_run()) {
+      page_is_new ? job->CountMatch(tasks[i], state) : job->pending.push_back(tasks[i]);
+    } else if (changed && !page_is_new && !job->view.spec().dry_run()) {
+      if (fate == BulkFate::kAskedToStop) job->view.set_asked_to_stop(job->view.asked_to_stop() + 1);
       job->view.set_changed(job->view.changed() + 1);
     } else {
       job->view.set_skipped(job->view.skipped() + 1);

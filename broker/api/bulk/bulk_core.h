@@ -32,12 +32,18 @@ struct BulkEffects;
 struct BulkInquiry {
   v1::BulkJobSpec spec;
   std::shared_ptr<const TaskFilter> filter;
+  std::shared_ptr<const TaskSelection> selection;  // null if the job has none
+  bool leaves_not_due = false;
   std::vector<std::optional<TaskSnapshot>> snapshots;  // as the core answered; none: it has not yet
   size_t left = 0;                                     // answers that are to come
   absl::Status failure;
 };
+struct CheckedTask {
+  BulkFate fate = BulkFate::kSkipped;
+  v1::TaskState state = v1::TASK_STATE_UNSPECIFIED;  // unspecified if the task is gone
+};
 // What has become of each, once all were answered. `reader`: null: no engine runs.
-absl::StatusOr<std::vector<BulkFate>> ReadFates(const BulkInquiry& inquiry, TaskReader* reader);
+absl::StatusOr<std::vector<CheckedTask>> ReadFates(const BulkInquiry& inquiry, TaskReader* reader);
 
 // What a BulkCore wants done. `heard` is to be called once with what came of it, as any function of the core. True:
 // Step has something to do now.
@@ -65,7 +71,7 @@ struct BulkLook {
 // Tasks to be looked at (ReadFates), where reading may take a while.
 struct BulkCheck {
   std::shared_ptr<const BulkInquiry> inquiry;
-  std::function<bool(absl::StatusOr<std::vector<BulkFate>>)> heard;
+  std::function<bool(absl::StatusOr<std::vector<CheckedTask>>)> heard;
 };
 // Whoever asked is to be answered.
 struct BulkAnswer {
@@ -164,8 +170,10 @@ class BulkCore {
   // Whether limits.bulk_jobs allows another job in the queue.
   bool HasRoomFor(const std::string& queue) const;
   absl::StatusOr<Job> Find(const std::string& id) const;
-  // The tasks that the order's dry run has counted.
-  absl::StatusOr<std::shared_ptr<const TaskSelection>> CountedFor(const BulkOrder& order) const;
+  // The finished dry run that has counted the order's tasks.
+  absl::StatusOr<Job> DryRunOf(const BulkOrder& order) const;
+  // A retry without states applies to all that its dry run has selected by state or ID.
+  void AdoptSelectedStates(BulkOrder* order) const;
 
   static void Answer(std::vector<Done> waiting, absl::StatusOr<v1::BulkJob> answer, BulkEffects* effects,
                      BulkAnswer::News news = BulkAnswer::News::kNone) {
@@ -194,7 +202,7 @@ class BulkCore {
   void OnSnapshot(const Job& job, const std::shared_ptr<BulkInquiry>& inquiry, size_t index, Reply reply,
                   BulkEffects* effects);
   void Check(const Job& job, BulkEffects* effects);
-  void OnFates(const Job& job, const absl::StatusOr<std::vector<BulkFate>>& fates);
+  void OnFates(const Job& job, const absl::StatusOr<std::vector<CheckedTask>>& fates);
 
   const Options options_;
   Jobs jobs_;

@@ -41,6 +41,13 @@ Grant ReadGrant(const records::BulkJobRecord& record) {
   return {.name = record.principal(), .rules = std::move(rules)};
 }
 
+void AddToStateCounts(v1::TaskState state, google::protobuf::RepeatedPtrField<v1::StateCount>* counts) {
+  const auto found = absl::c_find_if(*counts, [state](const v1::StateCount& one) { return one.state() == state; });
+  v1::StateCount& count = found == counts->end() ? *counts->Add() : *found;
+  count.set_state(state);
+  count.set_count(count.count() + 1);
+}
+
 }  // namespace
 
 uint32_t BulkJob::PageSize() const {
@@ -71,15 +78,32 @@ void BulkJob::TakeSelectedPage() {
   step = Step::kCheck;
 }
 
-void BulkJob::CountMatch(TaskId task) {
+void BulkJob::CountMatch(TaskId task, v1::TaskState state) {
   if (counted != nullptr && !counted->Add(task)) return;
   view.set_matched(view.matched() + 1);
+  if (view.spec().dry_run() && state != v1::TASK_STATE_UNSPECIFIED)
+    AddToStateCounts(state, view.mutable_matched_states());
   if (!view.spec().dry_run() || erases()) pending.push_back(task);
   if (counted != nullptr && counted->range_count() > TaskSelection::kRangesMax) {
     counted.reset();
     failure = absl::OutOfRangeError(
         "too many tasks to select (over 1,000,000); narrow the filter or set a limit, and repeat the action");
   }
+}
+
+void BulkJob::CountLeft(BulkFate fate) {
+  if (fate == BulkFate::kRunning) CountRunning();
+  if (fate == BulkFate::kNotDue) view.set_not_due(view.not_due() + 1);
+  if (fate == BulkFate::kWithoutInput) view.set_without_input(view.without_input() + 1);
+}
+
+void BulkJob::SetCountTime(Time time) {
+  // An erasure removes a person's data, whatever has become of the task.
+  if (erases()) return;
+  count_time = time;
+  auto narrowed = std::make_shared<TaskFilter>(*filter);
+  narrowed->set_ended_by(time);
+  filter = std::move(narrowed);
 }
 
 void BulkJob::CountRunning() {
@@ -132,7 +156,7 @@ PutRecordsCommand BulkJob::ToCommand() const {
   if (selection_hash && step == Step::kNew) {
     records::BulkJobRecord record;
     record.set_job("\xff");
-    record.set_selection(selection->Encode());
+    selection->WriteTo(&record);
     command.records.push_back({view.job_id() + kSelectionSuffix, record.SerializeAsString()});
   } else if (selection_hash && step == Step::kEnding) {
     command.records.push_back({view.job_id() + kSelectionSuffix, ""});
@@ -158,6 +182,7 @@ records::BulkJobRecord BulkJob::ToRecord() const {
     record.set_page_token("selection");
     record.set_selection_hash(*selection_hash);
     record.set_selection_cursor(selection_cursor.value());
+    if (count_time) record.set_count_time(*count_time);
   }
   record.set_job(job.SerializeAsString());
   record.set_request_high(request.high);
@@ -182,9 +207,10 @@ absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord
   for (uint64_t task : record.pending_task_ids()) job->pending.push_back(TaskId(task));
   job->step = job->pending.empty() ? BulkJob::Step::kLook : BulkJob::Step::kCheck;
   ASSIGN_OR_RETURN(const Time begin, CheckTime(FieldPath("create_time"), job->view.create_time()));
-  auto filter = ToBulkFilter(job->view.spec(), limits, begin);
+  auto filter = ToBulkFilter(job->view.spec(), limits, begin, job->view.has_not_due());
   if (filter.ok()) {
     job->filter = *std::move(filter);
+    if (record.has_count_time()) job->SetCountTime(record.count_time());
   } else {
     // A limit was lowered meanwhile.
     job->failure = filter.status();
@@ -204,15 +230,25 @@ bool IsToChange(const v1::BulkJobSpec& spec, const v1::Task& task) {
   return spec.action() != v1::BULK_ACTION_CANCEL || !task.cancel_requested();
 }
 
-BulkFate FateOf(const v1::BulkJobSpec& spec, const v1::Task* task, bool fits) {
+std::optional<BulkFate> ReasonToLeave(const v1::BulkJobSpec& spec, bool leaves_not_due, const v1::Task& task) {
+  const v1::TaskState state = task.state();
+  if (state == v1::TASK_STATE_RUNNING && erasure::Erases(spec)) return BulkFate::kRunning;
+  if (leaves_not_due && (state == v1::TASK_STATE_SCHEDULED || task.snoozed())) return BulkFate::kNotDue;
+  const bool lost_input =
+      (state == v1::TASK_STATE_COMPLETED || state == v1::TASK_STATE_CANCELLED) && !task.input_kept();
+  if (spec.action() == v1::BULK_ACTION_RERUN && lost_input) return BulkFate::kWithoutInput;
+  return std::nullopt;
+}
+
+BulkFate FateOf(const v1::BulkJobSpec& spec, const v1::Task* task, bool fits, bool leaves_not_due) {
   const bool deletes = spec.action() == v1::BULK_ACTION_DELETE || spec.action() == v1::BULK_ACTION_MOVE;
   if (task == nullptr) return deletes ? BulkFate::kChanged : BulkFate::kSkipped;
-  if (fits && task->state() == v1::TASK_STATE_RUNNING && erasure::Erases(spec)) return BulkFate::kRunning;
+  if (const auto reason = ReasonToLeave(spec, leaves_not_due, *task); reason && fits) return *reason;
   if (fits && IsToChange(spec, *task)) return BulkFate::kToChange;
   switch (spec.action()) {
     case v1::BULK_ACTION_CANCEL:
-      return task->cancel_requested() || task->state() == v1::TASK_STATE_CANCELLED ? BulkFate::kChanged
-                                                                                   : BulkFate::kSkipped;
+      if (task->state() == v1::TASK_STATE_CANCELLED) return BulkFate::kChanged;
+      return task->cancel_requested() ? BulkFate::kAskedToStop : BulkFate::kSkipped;
     case v1::BULK_ACTION_RETRY:
       return task->state() == v1::TASK_STATE_CANCELLED ? BulkFate::kSkipped : BulkFate::kChanged;
     case v1::BULK_ACTION_SET_RELEASE:

@@ -24,6 +24,7 @@
 namespace penstock::broker {
 
 struct BulkInquiry;
+enum class BulkFate : uint8_t;
 
 // One bulk job as its keeper (bulk_core.h) has it.
 //
@@ -63,7 +64,8 @@ struct BulkJob {
   std::optional<uint64_t> selection_hash;
   std::shared_ptr<const TaskSelection> selection;
   TaskId selection_cursor;
-  bool page_is_new = false;  // kCheck: none of the pending tasks has been counted or changed
+  std::optional<Time> count_time;  // when the dry run started that made the selection
+  bool page_is_new = false;        // kCheck: none of the pending tasks has been counted or changed
   // What a dry run with keep_selection has matched. It is not stored.
   std::shared_ptr<TaskSelection> counted;
 
@@ -97,7 +99,11 @@ struct BulkJob {
   // Makes the next page of the selection pending.
   void TakeSelectedPage();
   // Counts a matching task, unless a dry run has met it before.
-  void CountMatch(TaskId task);
+  void CountMatch(TaskId task, v1::TaskState state);
+  // Counts a task that fits the filter, but that the job leaves alone. Other fates are ignored.
+  void CountLeft(BulkFate fate);
+  // Excludes the tasks that have finished since the dry run at `time` counted them.
+  void SetCountTime(Time time);
   // Reports a matching task that an erasure cannot delete.
   void CountRunning();
   // Warns of completed tasks that a deletion will miss.
@@ -129,9 +135,14 @@ enum class BulkFate : uint8_t {
   kSkipped,
   kRunning,          // and so skipped by an erasure
   kToChangeInOrder,  // after an earlier pending task with the same FIFO key
+  kAskedToStop,      // changed by a cancellation, but not finished yet
+  kNotDue,           // and so left waiting by a retry
+  kWithoutInput,     // and so skipped by a rerun
 };
+// Why the job leaves a task alone although it fits the filter; none if it does not.
+std::optional<BulkFate> ReasonToLeave(const v1::BulkJobSpec& spec, bool leaves_not_due, const v1::Task& task);
 // `task`: null: there is none any more.
-BulkFate FateOf(const v1::BulkJobSpec& spec, const v1::Task* task, bool fits);
+BulkFate FateOf(const v1::BulkJobSpec& spec, const v1::Task* task, bool fits, bool leaves_not_due = false);
 
 }  // namespace penstock::broker
 

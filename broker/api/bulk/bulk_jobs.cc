@@ -163,11 +163,11 @@ void BulkJobs::Do(BulkEffects effects) {
                     });
   }
   for (BulkCheck& check : effects.checks) {
-    const auto tell = [this, heard = std::move(check.heard)](const absl::StatusOr<std::vector<BulkFate>>& fates) {
+    const auto tell = [this, heard = std::move(check.heard)](const absl::StatusOr<std::vector<CheckedTask>>& fates) {
       Tell([&](auto&&...) { return heard(fates); });
     };
     const absl::Status refused = source_->Read([inquiry = check.inquiry, tell](std::unique_ptr<TaskReader> reader) {
-      const absl::StatusOr<std::vector<BulkFate>> fates = ReadFates(*inquiry, reader.get());
+      const absl::StatusOr<std::vector<CheckedTask>> fates = ReadFates(*inquiry, reader.get());
       reader.reset();
       tell(fates);
     });

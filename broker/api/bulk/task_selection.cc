@@ -1,8 +1,12 @@
 #include "broker/api/bulk/task_selection.h"
 
 #include <algorithm>
+#include <optional>
+#include <utility>
 
+#include "broker/api/tasks/seen_task.h"
 #include "common/coding.h"
+#include "common/status.h"
 
 namespace penstock::broker {
 
@@ -18,6 +22,16 @@ bool TaskSelection::Add(TaskId task) {
   }
   ranges_[last] = first;
   return true;
+}
+
+void TaskSelection::Add(TaskId task, v1::SeenTask seen) {
+  Add(task);
+  seen_[task.value()] = std::move(seen);
+}
+
+bool TaskSelection::HasChanged(TaskId id, const v1::Task& task) const {
+  const auto seen = seen_.find(id.value());
+  return seen != seen_.end() && HasChangedSince(seen->second, task);
 }
 
 std::deque<TaskId> TaskSelection::After(TaskId after, size_t count) const {
@@ -51,6 +65,22 @@ absl::StatusOr<TaskSelection> TaskSelection::Decode(std::string_view encoded) {
     selection.ranges_[last] = first;
   }
   if (!decoder.ok()) return absl::DataLossError("the stored task selection is corrupt");
+  return selection;
+}
+
+void TaskSelection::WriteTo(records::BulkJobRecord* record) const {
+  record->set_selection(Encode());
+  for (const auto& [id, seen] : seen_) record->add_seen_tasks(seen.SerializeAsString());
+}
+
+absl::StatusOr<TaskSelection> TaskSelection::ReadFrom(const records::BulkJobRecord& record) {
+  ASSIGN_OR_RETURN(TaskSelection selection, Decode(record.selection()));
+  for (const std::string& bytes : record.seen_tasks()) {
+    v1::SeenTask seen;
+    const std::optional<TaskId> id = seen.ParseFromString(bytes) ? TaskId::Parse(seen.task_id()) : std::nullopt;
+    if (!id) return absl::DataLossError("the stored task selection is corrupt");
+    selection.Add(*id, std::move(seen));
+  }
   return selection;
 }
 

@@ -11,6 +11,7 @@
 #include "broker/api/result_cache/convert.h"
 #include "broker/api/search/search_calls.h"
 #include "broker/api/spool/enqueue.h"
+#include "broker/api/tasks/seen_task.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/api/tasks/wait_tasks.h"
@@ -193,19 +194,20 @@ std::vector<Method> TaskMethods() {
                                                                               route::ByTask(), ListTaskLogLines)),
       Unary<v1::UpdateTaskRequest, v1::UpdateTaskResponse>(kChanges, Right::kOperate, scope::Of<ClaimUpdateTask>(),
                                                            route::ByTask(), UpdateTask),
-      erasure::DeleteTaskMethod(),
+      CheckingSeen<v1::DeleteTaskRequest>(erasure::DeleteTaskMethod()),
       erasure::PreviewDeleteTaskMethod(),
       lookup::ByIdOrKey<v1::ExplainTaskRequest>(Shared(lookup::CheckingType<v1::ExplainTaskRequest>(Unary(
           kAsks, Right::kRead, scope::Filtered<scope::Task, FilterExplanation>(), route::ByTask(), ExplainTask)))),
       Stream<v1::SubscribeTasksRequest, v1::SubscribeTasksResponse>(kAsks, Right::kRead, scope::Queue(),
                                                                     route::ByQueue(), SubscribeTasks),
-      lookup::ByIdOrKey<v1::CancelTaskRequest>(lookup::CheckingType<v1::CancelTaskRequest>(
-          Unary(kChanges, Right::kOperate, scope::Task(), route::ByTask(), CancelTask))),
-      ByCore<v1::RetryTaskRequest, v1::RetryTaskResponse, RetryReply>(
+      lookup::ByIdOrKey<v1::CancelTaskRequest>(
+          lookup::CheckingType<v1::CancelTaskRequest>(CheckingSeen<v1::CancelTaskRequest>(
+              Unary(kChanges, Right::kOperate, scope::Task(), route::ByTask(), CancelTask)))),
+      CheckingSeen<v1::RetryTaskRequest>(ByCore<v1::RetryTaskRequest, v1::RetryTaskResponse, RetryReply>(
           kChanges, Right::kOperate, scope::Task(), route::ByTask(),
-          [](auto&, auto& reply, auto* out) { SetTimestamp(reply.run_time, out->mutable_run_time()); }),
-      Unary<v1::RerunTaskRequest, v1::RerunTaskResponse>(kChanges, Right::kEnqueue, scope::Task(), route::ByTask(),
-                                                         RerunTask),
+          [](auto&, auto& reply, auto* out) { SetTimestamp(reply.run_time, out->mutable_run_time()); })),
+      CheckingSeen<v1::RerunTaskRequest>(Unary<v1::RerunTaskRequest, v1::RerunTaskResponse>(
+          kChanges, Right::kEnqueue, scope::Task(), route::ByTask(), RerunTask)),
       Unary<v1::CreateResultLinkRequest, v1::CreateResultLinkResponse>(kChanges, Right::kReadPayloads, scope::Task(),
                                                                        route::ByTask(), CreateResultLink),
       ByCore<v1::GetCachedResultRequest, v1::GetCachedResultResponse, result_cache::CachedResult>(

@@ -69,6 +69,7 @@ absl::StatusOr<TaskFilter> TaskFilter::MakeForAnyQueue(const FieldPath& at, cons
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "error"), fields.error(), 0, limits.label));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "text"), fields.text(), 0, limits.label));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "dead_letter_source"), fields.dead_letter_source(), 0, limits.name));
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "worker"), fields.worker(), 0, limits.label));
   RETURN_IF_ERROR(CheckRelease(FieldPath(at, "release"), fields.release()));
   TaskFilter filter;
   filter.fields_ = fields;
@@ -110,6 +111,7 @@ bool TaskFilter::Wants(v1::TaskState state) const {
 }
 
 bool TaskFilter::MayFit(v1::TaskState state) const {
+  if (!fields_.worker().empty() && state != v1::TASK_STATE_RUNNING) return false;
   return Wants(state) && (MayFitUntouched() || state != v1::TASK_STATE_COMPLETED);
 }
 
@@ -128,6 +130,7 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
   if (!fields_.type().empty() && spec.type() != fields_.type()) return false;
   if (fields_.workflows() && !task.is_workflow()) return false;
   if (!fields_.release().empty() && task.release() != fields_.release()) return false;
+  if (!fields_.worker().empty() && task.worker() != fields_.worker()) return false;
   const bool needs_stop = fields_.stopped() || (blocked_needs_stop_ && task.state() == v1::TASK_STATE_BLOCKED);
   if (needs_stop && !task.has_stop()) return false;
   if (!MatchesSource(fields_.dead_letter_source(), task.dead_letter_source())) return false;
@@ -142,8 +145,8 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
     return false;
   }
   if (created_by_ && TimeUtil::TimestampToMicroseconds(task.create_time()) > reader->ToWall(*created_by_)) return false;
-  if (settled_by_ && task.has_end_time() &&
-      TimeUtil::TimestampToMicroseconds(task.end_time()) > reader->ToWall(*settled_by_))
+  if (ended_by_ && task.has_end_time() &&
+      TimeUtil::TimestampToMicroseconds(task.end_time()) > reader->ToWall(*ended_by_))
     return false;
   if (settled_by_ && blocked_needs_stop_ && task.has_stop()) {
     ASSIGN_OR_RETURN(const TaskId id, CheckTaskId(FieldPath("task_id"), task.task_id()));

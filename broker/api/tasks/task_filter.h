@@ -52,7 +52,8 @@ class TaskFilter {
   bool MayFit(const FinishedTask& task) const;
   // Whether a task that no worker ever had can fit.
   bool MayFitUntouched() const {
-    return !fields_.stopped() && error_.empty() && fields_.dead_letter_source().empty() && fields_.release().empty();
+    return !fields_.stopped() && error_.empty() && fields_.dead_letter_source().empty() && fields_.release().empty() &&
+           fields_.worker().empty();
   }
   bool FitsCreateTime(Time time) const { return time >= start_create_time_ && time < end_create_time_; }
   Time start_create_time() const { return start_create_time_; }
@@ -63,7 +64,9 @@ class TaskFilter {
 
   // Only tasks that have been as they are since this partition time: for whoever changes what fits, and must not meet
   // again what failed a second time. Counts for retryable and dead tasks.
-  void set_settled_by(Time time) { settled_by_ = time; }
+  void set_settled_by(Time time) { settled_by_ = ended_by_ = time; }
+  // Excludes tasks that finished after this partition time.
+  void set_ended_by(Time time) { ended_by_ = time; }
   // For a retry: a blocked task then matches only if it is stopped, and has not stopped again after settled_by.
   void set_blocked_needs_stop() { blocked_needs_stop_ = true; }
   // Excludes tasks that were enqueued after this partition time.
@@ -91,6 +94,7 @@ class TaskFilter {
   uint64_t group_ = 0;
   uint64_t hash_ = 0;
   std::optional<Time> settled_by_;
+  std::optional<Time> ended_by_;
   std::optional<Time> created_by_;
   bool shows_last_error_ = false;
   bool identifiers_need_input_ = false;

@@ -242,7 +242,7 @@ TEST_F(BulkTest, FinishedTasksAreFoundByTheirInputAndRunAgain) {
   const auto ended = client_->Bulk().Wait(job->id, kLong);
   ASSERT_TRUE(ended.ok()) << ended.status();
   EXPECT_EQ(ended->changed, 31) << "and not those that it made itself";
-  EXPECT_EQ(ended->skipped, 1) << "the first, whose input is lost";
+  EXPECT_EQ(ended->matched, 31) << "not the first, whose input is lost";
   while (runs < 1 + 30 + 1 + 31) absl::SleepFor(absl::Milliseconds(1));
   worker.Stop();
   EXPECT_EQ(runs, 1 + 30 + 1 + 31);
@@ -350,7 +350,7 @@ TEST_F(BulkTest, AreSteeredByTheCommandLine) {
   Enqueue(30);
   Ran ran = Cli({"bulk", "cancel", "--queue", "mail", "--where", "payload.customer == 2", "--dry-run"});
   EXPECT_EQ(ran.code, 0) << ran.err;
-  EXPECT_THAT(ran.out, HasSubstr(" done: 10 tasks matched, 30 scanned\n"));
+  EXPECT_THAT(ran.out, HasSubstr(" done: 10 tasks matched (10 available), 30 scanned\n"));
   ran = Cli({"bulk", "cancel", "--queue", "mail", "--where", "payload.customer == 2"});
   EXPECT_EQ(ran.code, 2);
   EXPECT_THAT(ran.err, HasSubstr("add --yes"));
@@ -368,7 +368,7 @@ TEST_F(BulkTest, AreSteeredByTheCommandLine) {
   EXPECT_EQ(Cli({"bulk", "cancel", "--queue", "none", "--yes"}).code, 3);
   ran = Cli({"bulk", "cancel", "--queue", "mail", "--where", "payload.customer = 2", "--yes"});
   EXPECT_EQ(ran.code, 2);
-  EXPECT_THAT(ran.err, HasSubstr("spec.filter.where: at 18: unexpected '='; expected =="));
+  EXPECT_THAT(ran.err, HasSubstr("--where: at 18: unexpected '='; expected =="));
   EXPECT_EQ(Cli({"bulk", "retry", "--queue", "mail", "--state", "running"}).code, 2);
   ran = Cli({"task", "list", "--queue", "mail", "--state", "available", "--where", "payload.customer in [0, 1]", "-o",
              "name", "--limit", "0"});

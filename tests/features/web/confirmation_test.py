@@ -51,7 +51,8 @@ class Confirmation(SharedBroker):
     def check(self, words, add_task, code=0):
         late = self.confirm(words, add_task, code=code)
         self.assertEqual(self.tasks("--state", "available,dead"), [late])
-        self.assertIn(b" 2 tasks in queue", self.prompt)
+        state = "dead" if add_task == self.dead else "available"
+        self.assertIn(f" 2 tasks (2 {state}) in queue".encode(), self.prompt)
 
     def test_purge(self):
         self.check(["queue", "purge", self.queue], self.waiting)
@@ -83,6 +84,17 @@ class Confirmation(SharedBroker):
 
     def test_dead_purge_by_error(self):
         self.check(["dead", "purge", "--queue", self.queue, "--all", "--error", "found"], self.dead)
+
+    def test_dead_purge_keeps_a_task_that_died_again_during_the_prompt(self):
+        def die_again():
+            task = self.tasks("--state", "dead")[0]
+            self.b.web("RetryTask", {"taskId": task})
+            self.b.finish(self.queue, {"failed": {"error": {"message": "another error"}}})
+            return task
+
+        steps = iter([self.dead, self.dead, die_again])
+        again = self.confirm(["dead", "purge", "--queue", self.queue, "--all"], lambda: next(steps)())
+        self.assertEqual(self.tasks("--state", "dead"), [again])
 
     def test_bulk_cancel(self):
         self.check(["bulk", "cancel", "--queue", self.queue], self.waiting)

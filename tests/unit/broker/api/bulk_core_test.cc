@@ -92,7 +92,8 @@ TEST_F(BulkCoreTest, WhatWasAnsweredAfterARestartIsNotAskedAgainWhenTheMailboxWa
   ASSERT_EQ(effects.checks.size(), 1u);
   // One waits still, one is gone as it was to be; of the others something else has become.
   using enum BulkFate;
-  EXPECT_TRUE(effects.checks[0].heard(std::vector{kToChange, kChanged, kSkipped, kSkipped, kSkipped}));
+  EXPECT_TRUE(
+      effects.checks[0].heard(std::vector<CheckedTask>{{kToChange}, {kChanged}, {kSkipped}, {kSkipped}, {kSkipped}}));
   const v1::BulkJob job = core_.Get("b1").value();
   EXPECT_EQ(job.changed(), 1);
   EXPECT_EQ(job.skipped(), 3);
@@ -117,7 +118,7 @@ TEST_F(BulkCoreTest, ReadersThatAreBusyAreAskedAgainAndTheEngineIsNot) {
 TEST_F(BulkCoreTest, ARerunThatWaitsForRoomStoresItsProgress) {
   job_.mutable_spec()->set_action(v1::BULK_ACTION_RERUN);
   Enter({11, 12});
-  Answer(Step(), 2).checks.at(0).heard(std::vector{BulkFate::kToChange, BulkFate::kToChange});
+  Answer(Step(), 2).checks.at(0).heard(std::vector<CheckedTask>(2, {BulkFate::kToChange}));
   Answer(Step(), 1);
   const BulkEffects effects = Step();
   effects.reruns.at(0).heard(absl::OkStatus());
