@@ -21,7 +21,7 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
   assert.equal((await queue()).paused, undefined);
   await act('Pause', { fill: { Scope: 'one group', Name: awkward, Duration: '1h30m' } });
   assert.equal((await queue()).pauses![0]!.group, awkward);
-  await tab.see(/Resumes in 1h \d+m/);
+  await tab.see(/^in 1h \d+m/, tab.region('Pauses'));
   await act('Resume');
   assert.equal((await queue()).pauses, undefined);
 
@@ -140,7 +140,8 @@ bothWays(
       await until('the job', async () => (await jobs()).every(({ endTime }) => endTime));
       await tab.page.keyboard.press('r');
     };
-    await tab.open(`tasks?${new URLSearchParams({ queue: 'q', where, 'created-after': '1h' })}`);
+    const matching = `tasks?${new URLSearchParams({ queue: 'q', where, 'created-after': '1h' })}`;
+    await tab.open(`${matching}&state=scheduled`);
 
     await act('Retry all', {
       fill: { Limit: '4' },
@@ -148,6 +149,7 @@ bothWays(
     });
     await ended();
     await broker.has('q', { available: 4, scheduled: 26 });
+    await tab.open(matching);
     await act('Cancel all', { fill: { Reason: awkward }, says: '10 tasks will be', typed: 'q' });
     await ended();
     await broker.has('q', { cancelledTotal: 10, scheduled: 20 });
@@ -158,7 +160,7 @@ bothWays(
     await ended();
     await broker.has('q', { available: 0, scheduled: 20 });
 
-    await tab.open('tasks?queue=q');
+    await tab.open('tasks?queue=q&state=scheduled');
     await act('Retry all', { fill: { Rate: '1/10m' }, says: '20 tasks will be' });
     await tab.open('bulk');
     await tab.rows(5);

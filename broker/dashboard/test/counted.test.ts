@@ -13,7 +13,7 @@ test('tasks that arrive after the count are not affected', async (t) => {
     ['dead?queue=', 'Redrive', 'dead'],
     ['dead?queue=', 'Delete all', 'dead'],
     ['tasks?queue=', 'Cancel all', 'scheduled'],
-    ['tasks?queue=', 'Retry all', 'scheduled'],
+    ['tasks?state=scheduled&queue=', 'Retry all', 'scheduled'],
     ['queues/', 'Purge', 'scheduled'],
     ['queues/', 'Delete', 'scheduled'],
   ] as const;
@@ -86,6 +86,7 @@ test('a group lists its own tasks, and a task that was redriven in the meantime 
   await tab.link('user … not found').click();
   await tab.rows(3);
   await tab.button('Delete group').click();
+  await tab.see('3 tasks will be deleted', tab.dialog);
   await tab.see('staging', tab.dialog);
   await tab.see('staging', tab.page.locator('.menu'));
   assert.match(await tab.page.title(), /staging/);

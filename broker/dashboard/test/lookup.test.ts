@@ -27,6 +27,9 @@ test('the search box finds a completed task by key or tag, and the task can be d
   };
   await search('ord');
   await tab.link('orders', tab.region('Queues')).waitFor();
+  const tagged = await broker.enqueue({ queue: 'other', type: 't', tags: ['orders'] });
+  await search('orders');
+  await tab.see(tagged, tab.region('Tasks with this tag'));
   await search(tag);
   for (const each of ids) await tab.see(each, tab.region('Tasks with this tag'));
   await search(key);

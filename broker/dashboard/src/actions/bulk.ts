@@ -1,5 +1,5 @@
 // Actions on many tasks: those that the user selected, or those that match a filter when the dialog counts them.
-import { dryRun, isRunning, sizeOf, startBatch, waitForJob, warningsOf, type Batch } from '../api/bulk_jobs';
+import { dryRun, isRunning, seenOf, sizeOf, startBatch, waitForJob, warningsOf, type Batch } from '../api/bulk_jobs';
 import { call } from '../api/connect';
 import { isUnfinished, isWaiting, num, stateOf, toTaskState, type State } from '../api/values';
 import type { BulkAction, BulkJob, Queue, Task, TaskFilter } from '../gen/api';
@@ -34,9 +34,9 @@ const kinds: Record<
   retry: {
     action: 'BULK_ACTION_RETRY',
     participle: 'retried',
-    states: ['scheduled', 'retryable', 'dead'],
+    states: ['scheduled', 'blocked', 'retryable', 'dead'],
     rights: ['operate'],
-    text: 'The tasks become available immediately. Dead tasks get a new set of attempts.',
+    text: 'The tasks become available immediately. Dead tasks get a new set of attempts, and stopped workflows are replayed.',
   },
   move: {
     action: 'BULK_ACTION_MOVE',
@@ -50,7 +50,7 @@ const kinds: Record<
     participle: 'rerun',
     states: ['completed', 'cancelled', 'dead'],
     rights: ['operate', 'enqueue'],
-    text: 'A copy of each task is enqueued. Tasks whose input was not retained are skipped.',
+    text: 'A copy of each task is enqueued.',
   },
   cancel: {
     action: 'BULK_ACTION_CANCEL',
@@ -89,28 +89,61 @@ function mayRedrive(queue: string, source: string | undefined): boolean {
 
 export const bulkCommand = (verb: BulkVerb, batches: Omit<Batch, 'size'>[], values: Values = {}): string =>
   batches
-    .map(({ filter, taskIds }) =>
+    .map(({ filter, seenTasks }) =>
       command(`bulk ${verb}`, [], {
         ...toParams(filter),
         ...searchOptions(filter),
         workflows: filter.workflows,
         ...values,
-        id: taskIds,
+        id: seenTasks?.map(({ taskId = '' }) => taskId),
       }),
     )
     .join('\n');
 
+const sumOf = (jobs: BulkJob[], field: 'changed' | 'askedToStop' | 'notDue' | 'withoutInput' | 'skipped') =>
+  jobs.reduce((sum, job) => sum + num(job[field]), 0);
+
+/** What the dry runs have left out of their count. */
+function exclusionNotes(jobs: BulkJob[]): string[] {
+  const notes = [];
+  const notDue = sumOf(jobs, 'notDue');
+  const withoutInput = sumOf(jobs, 'withoutInput');
+  if (notDue > 0) {
+    notes.push(
+      `${some(notDue, 'scheduled or snoozed task')} will be left waiting. To start such tasks early, select them or filter by their state`,
+    );
+  }
+  if (withoutInput > 0) {
+    notes.push(
+      `${some(withoutInput, 'task')} cannot be rerun because the input was not retained. To retain it in future, enable Keep input in the queue settings`,
+    );
+  }
+  return notes;
+}
+
+function outcomeOf(verb: BulkVerb, jobs: BulkJob[], expected: number): string {
+  const changed = sumOf(jobs, 'changed');
+  const asked = sumOf(jobs, 'askedToStop');
+  const { participle } = kinds[verb];
+  return [
+    `${some(changed - asked, 'task')} ${participle}.`,
+    relatedOutcome(jobs.reduce((sum, { related }) => sum + num(related?.deleted), 0)),
+    asked > 0 ? ` ${some(asked, 'running task')} asked to stop, which may still complete.` : '',
+    changed < expected
+      ? ` Skipped ${some(expected - changed, 'task')} that had changed or could no longer be ${participle}.`
+      : '',
+  ].join('');
+}
+
 async function runBatches(verb: BulkVerb, { batches, values, requestId, report }: Run): Promise<Outcome> {
-  const { action, participle } = kinds[verb];
+  const { action } = kinds[verb];
   const rate = ifGiven(values.rate, parseRate);
   const limit = ifGiven(values.limit, parseCount);
   // The broker would read 0 as "no limit".
   if (limit === 0) throw new Error('The limit must be at least 1. Leave it empty to include all tasks');
   const spec = { action, rate: rate && rate.tasks / rate.period, reason: values.reason };
   const expected = Math.min(sizeOf(batches), limit ?? Infinity);
-  let done = 0;
-  let related = 0;
-  const warnings: string[] = [];
+  const ended: BulkJob[] = [];
   for (const [at, batch] of batches.entries()) {
     // The limit also tells the bulk jobs page how many tasks remain.
     const job = await startBatch(
@@ -119,20 +152,17 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
       `${requestId}-${at}`,
     );
     if (rate) continue;
-    const progress = ({ changed }: BulkJob) =>
-      report(`${count(done + num(changed))} of ${count(expected)} ${participle}`);
-    const ended = await waitForJob(job, progress);
-    done += num(ended.changed);
-    related += num(ended.related?.deleted);
-    warnings.push(...warningsOf(ended));
+    const progress = (running: BulkJob) =>
+      report(`${count(sumOf([...ended, running], 'changed'))} of ${count(expected)} processed`);
+    ended.push(await waitForJob(job, progress));
   }
   if (rate) return { text: 'Bulk job started.', link: { href: href('bulk'), text: 'View progress' } };
-  const skipped =
-    done < expected ? ` Skipped ${some(expected - done, 'task')} that could no longer be ${participle}.` : '';
   return {
-    text: `${some(done, 'task')} ${participle}.${relatedOutcome(related)}${skipped}`,
+    text: outcomeOf(verb, ended, expected),
     // The dialog has shown the scope of the search with its count.
-    warning: [...new Set(warnings)].filter((text) => !text.includes('does not search unique keys')).join('; '),
+    warning: [...new Set(ended.flatMap(warningsOf))]
+      .filter((text) => !text.includes('does not search unique keys'))
+      .join('; '),
   };
 }
 
@@ -188,6 +218,10 @@ export function matchingAction(
   const states = kinds[verb].states.filter((state) =>
     named.length > 0 ? named.includes(state) : !cascades(verb, [state]),
   );
+  // Naming no state makes the broker leave scheduled and snoozed tasks waiting.
+  const requested = verb === 'retry' && named.length === 0 ? [] : states;
+  // Only running tasks have a worker.
+  const applies = filter.worker ? states.includes('running') : states.length > 0;
   // The dry run of a cascading deletion also reports the running tasks that it leaves.
   const canMatch = ({ stats = {} }: Queue) =>
     (cascades(verb, states) && !!stats.running) ||
@@ -200,17 +234,17 @@ export function matchingAction(
   const names = candidates.filter(allowed);
   const base = baseAction(verb, states, filter.queue || undefined);
   const withCompleted =
-    verb === 'delete' && named.length === 0
+    verb === 'delete' && named.length === 0 && applies
       ? matchingAction(verb, { ...filter, states: deletableStates }, queues)
       : undefined;
-  const stateNames = new Intl.ListFormat('en-GB').format(states);
+  let notDue = 0;
   return {
     ...base,
-    offered: (states.length > 0 && names.length > 0) || !!withCompleted?.offered,
+    offered: (applies && names.length > 0) || !!withCompleted?.offered,
     variant: withCompleted && { label: 'Include completed tasks', action: withCompleted },
     verb: `${base.verb} all`,
     typed: base.typed ?? (filter.queue ? undefined : base.verb.toLowerCase()),
-    text: `${base.text} This applies only to the ${stateNames} tasks counted above, even if more match later.`,
+    text: `${base.text} This applies only to the tasks counted above, even if more match later.`,
     async count(signal, report) {
       if (names.length > maxQueuesCounted) {
         throw new Error(`the filter covers more than ${maxQueuesCounted} queues. Filter by queue, or select tasks`);
@@ -219,38 +253,49 @@ export function matchingAction(
       const jobs: BulkJob[] = [];
       for (const queue of names) {
         const searchPayloads = filter.searchPayloads && may('read-payloads', queue);
-        const narrowed = { ...filter, queue, searchPayloads, states: states.map(toTaskState) };
+        const narrowed = { ...filter, queue, searchPayloads, states: requested.map(toTaskState) };
         const job = await dryRun(kinds[verb].action, { filter: narrowed }, signal, (more) =>
           report(sizeOf(batches) + more),
         );
         jobs.push(job);
-        if (job.matched) batches.push({ filter: narrowed, size: num(job.matched), dryRunJobId: job.jobId });
+        if (job.matched)
+          batches.push({ filter: narrowed, size: num(job.matched), states: job.matchedStates, dryRunJobId: job.jobId });
       }
+      notDue = sumOf(jobs, 'notDue');
       const denied = cascades(verb, states) ? candidates.filter((queue) => !allowed(queue)) : [];
-      return { total: sizeOf(batches), batches, notes: [...relatedNotes(jobs), ...deniedNotes(denied)] };
+      return {
+        total: sizeOf(batches),
+        batches,
+        notes: [...exclusionNotes(jobs), ...relatedNotes(jobs), ...deniedNotes(denied)],
+      };
+    },
+    async run(run) {
+      const outcome = await base.run(run);
+      const left = notDue > 0 ? ` Left ${some(notDue, 'scheduled or snoozed task')} waiting.` : '';
+      return { ...outcome, text: outcome.text + left };
     },
   };
 }
 
-/** Acts on exactly these tasks, as far as their states and the user's permissions allow. */
-export function selectionAction(verb: BulkVerb, tasks: Task[]): Action {
-  const idsByQueue = new Map<string, string[]>();
-  const shown = new Set<State>();
-  for (const { taskId = '', state, deadLetterSource, spec: { queue = '' } = {} } of tasks) {
-    if (!kinds[verb].states.includes(stateOf(state)) || !permitted(verb, queue)) continue;
-    if (verb === 'move' && !mayRedrive(queue, deadLetterSource)) continue;
-    if (!idsByQueue.has(queue)) idsByQueue.set(queue, []);
-    idsByQueue.get(queue)?.push(taskId);
-    shown.add(stateOf(state));
-  }
+/** Acts on exactly these tasks, as far as their states and the user's permissions allow. Skips those that differ from `seen`. */
+export function selectionAction(verb: BulkVerb, tasks: Task[], seen = seenOf): Action {
+  const eligible = tasks.filter(
+    ({ state, stop, cancelRequested, deadLetterSource, spec: { queue = '' } = {} }) =>
+      kinds[verb].states.includes(stateOf(state)) &&
+      permitted(verb, queue) &&
+      (verb !== 'cancel' || !cancelRequested) &&
+      (verb !== 'retry' || stateOf(state) !== 'blocked' || !!stop) &&
+      (verb !== 'move' || mayRedrive(queue, deadLetterSource)),
+  );
+  const shown = new Set(eligible.map(({ state }) => stateOf(state)));
   // Unfinished tasks change state by themselves and stay selected. Dead tasks that someone redrives in the meantime do not.
   const states = kinds[verb].states.filter((state) =>
     isUnfinished(state) ? [...shown].some(isUnfinished) : shown.has(state),
   );
-  const batches = [...idsByQueue].map(([queue, taskIds]) => ({
+  const batches = [...Map.groupBy(eligible, ({ spec }) => spec?.queue)].map(([queue, members]) => ({
     filter: { queue, states: states.map(toTaskState) },
-    size: taskIds.length,
-    taskIds,
+    size: members.length,
+    seenTasks: members.map((task) => seen(task)),
   }));
   const base = baseAction(verb, states, batches.length === 1 ? batches[0]?.filter.queue : undefined);
   const excluded = tasks.length - sizeOf(batches);
@@ -260,11 +305,17 @@ export function selectionAction(verb: BulkVerb, tasks: Task[]): Action {
     offered: batches.length > 0,
     text: base.text + (excluded > 0 ? exclusion : ''),
     async count(signal, report) {
+      const counted: Batch[] = [];
       const jobs: BulkJob[] = [];
-      if (cascades(verb, states)) {
-        for (const batch of batches) jobs.push(await dryRun(kinds[verb].action, batch, signal, report));
+      for (const batch of batches) {
+        const job = await dryRun(kinds[verb].action, batch, signal, (more) => report(sizeOf(counted) + more));
+        jobs.push(job);
+        if (job.matched) counted.push({ ...batch, size: num(job.matched), states: job.matchedStates });
       }
-      return { total: sizeOf(batches), batches, notes: relatedNotes(jobs) };
+      const changed = sumOf(jobs, 'skipped') - sumOf(jobs, 'withoutInput');
+      const stale = `Skipping ${some(changed, 'task')} that changed after the list was loaded. Refresh the list to review them`;
+      const notes = [...(changed > 0 ? [stale] : []), ...exclusionNotes(jobs), ...relatedNotes(jobs)];
+      return { total: sizeOf(counted), batches: counted, notes };
     },
   };
 }

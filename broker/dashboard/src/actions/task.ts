@@ -1,9 +1,10 @@
+import { seenOf } from '../api/bulk_jobs';
 import { call } from '../api/connect';
 import { isUnfinished, isWaiting, num, stateOf, toDuration } from '../api/values';
 import { redriveTask } from '../dead_letter/redrive';
 import type { ExplainTaskResponse, GetWorkflowResponse, Task } from '../gen/api';
 import { queueHref, taskHref } from '../state/route';
-import { may, mayChange } from '../state/session';
+import { may, mayChange, maySomewhere } from '../state/session';
 import { command, keepingEmpty } from '../text/command';
 import { relatedNotes, relatedOutcome } from '../text/deletion';
 import { ifGiven, parseSpan } from '../text/parse';
@@ -13,9 +14,14 @@ import { retryWorkflow, signalWorkflow } from './workflow';
 
 function editTask({ taskId = '', spec = {}, state, priority = 5, revision = 0, withheld }: Task): Action {
   const retry = stateOf(state) === 'dead';
-  const editor = payloadEditor(spec, !withheld && may('read-payloads', spec.queue));
+  const readable = !withheld && may('read-payloads', spec.queue);
+  const editor =
+    readable && !may('enqueue', spec.queue)
+      ? { fields: [], note: 'Editing the payload requires the enqueue permission.' }
+      : payloadEditor(spec, readable);
+  const movable = readable && maySomewhere('submit');
   const fields = [
-    { name: 'queue', label: 'Queue', initial: spec.queue, required: true },
+    ...(movable ? [{ name: 'queue', label: 'Queue', initial: spec.queue, required: true }] : []),
     { name: 'priority', label: 'Priority (9 is highest)', initial: String(priority), required: true },
     ...editor.fields,
   ];
@@ -24,21 +30,24 @@ function editTask({ taskId = '', spec = {}, state, priority = 5, revision = 0, w
     offered: mayChange('operate', spec.queue) && (retry || isWaiting(stateOf(state))),
     verb,
     title: `${verb} ${taskId}`,
+    async refresh(signal) {
+      const includePayload = may('read-payloads', spec.queue);
+      return editTask((await call('TaskService/GetTask', { taskId, includePayload }, signal)).task ?? {});
+    },
     text: `The task keeps its ID and history${retry ? ', and gets a new set of attempts' : ''}. ${editor.note}`,
     fields,
     line: (values) =>
       command('task update', [taskId], { ...keepingEmpty(changed(fields, values)), revision: String(revision), retry }),
     async run({ values }) {
       const edits = specChanges(requireChange(changed(fields, values)), values);
-      const { warnings } = await call('TaskService/UpdateTask', {
+      await call('TaskService/UpdateTask', {
         taskId,
         spec: edits,
         updateMask: Object.keys(edits).join(','),
         revision,
         retry,
       });
-      const warning = warnings?.map(({ message }) => message).join('; ');
-      return { text: retry ? 'Task updated and retried.' : 'Task updated.', warning };
+      return { text: retry ? 'Task updated and retried.' : 'Task updated.' };
     },
   };
 }
@@ -69,6 +78,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
   const revivesParent = parent ? ' If its parent workflow is dead, the workflow continues too.' : '';
   const concerns = () => `This affects 1 task of type ${type} in ${queue}.`;
   const dead = state === 'dead';
+  const seen = seenOf(task);
   const leased = why?.reasons?.[0]?.code === 'CODE_LEASED';
 
   return [
@@ -85,7 +95,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       concerns,
       line: () => command('task retry', [taskId]),
       async run() {
-        await call('TaskService/RetryTask', { taskId });
+        await call('TaskService/RetryTask', { taskId, seen });
         return { text: 'The task is available.' };
       },
     },
@@ -98,7 +108,8 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       concerns,
       line: () => command('task retry', [taskId], { force: true }),
       async run() {
-        await call('TaskService/RetryTask', { taskId, force: true });
+        // A later attempt has another lease.
+        await call('TaskService/RetryTask', { taskId, force: true, seen: { ...seen, attempt: task.attempt ?? 0 } });
         return { text: 'The task is available.' };
       },
     },
@@ -115,7 +126,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       concerns,
       line: () => command('task rerun', [taskId]),
       async run({ requestId }) {
-        const made = await call('TaskService/RerunTask', { taskId, requestId });
+        const made = await call('TaskService/RerunTask', { taskId, requestId, seen });
         return { text: 'Enqueued 1 task.', link: { href: taskHref(made.taskId), text: 'View task' } };
       },
     },
@@ -152,7 +163,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       line: ({ reason, force }) => command('task cancel', [taskId], { reason, force: force === 'yes' }),
       async run({ values, requestId }) {
         const force = values.force === 'yes' || undefined;
-        const after = await call('TaskService/CancelTask', { taskId, reason: values.reason, requestId, force });
+        const after = await call('TaskService/CancelTask', { taskId, reason: values.reason, requestId, force, seen });
         const text = isUnfinished(stateOf(after.state)) ? 'Cancellation requested.' : `${noun} cancelled.`;
         return { text };
       },
@@ -173,7 +184,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       },
       line: () => command('task delete', [taskId]),
       async run({ requestId }) {
-        const { related, warnings } = await call('TaskService/DeleteTask', { taskId, requestId });
+        const { related, warnings } = await call('TaskService/DeleteTask', { taskId, requestId, seen });
         const text = `Task deleted.${relatedOutcome(num(related?.deleted))}`;
         return { text, warning: warnings?.join('; '), leaveTo: queueHref(queue) };
       },

@@ -1,15 +1,27 @@
 // Bulk jobs on a fixed set of tasks. The dashboard never changes tasks by filter alone, because a filter can match
 // tasks that the user has neither seen nor counted.
-import type { BulkAction, BulkJob, BulkJobSpec, TaskFilter } from '../gen/api';
+import type { BulkAction, BulkJob, BulkJobSpec, SeenTask, StateCount, Task, TaskFilter } from '../gen/api';
 import { asCallError, call, CallError } from './connect';
-import { num } from './values';
+import { num, stateOf, states, type State } from './values';
 
-/** Tasks of one queue, identified by their IDs or by the dry run that counted them. */
+/** Tasks of one queue, identified by what the user saw of them or by the dry run that counted them. */
 export interface Batch {
   filter: TaskFilter;
   size: number;
-  taskIds?: string[];
+  states?: StateCount[];
+  seenTasks?: SeenTask[];
   dryRunJobId?: string;
+}
+
+/** The broker leaves the task alone if it has been edited, has finished or has been redriven since. */
+export const seenOf = ({ taskId, revision, endTime }: Task): SeenTask => ({ taskId, revision, endTime });
+
+/** States without tasks are omitted. */
+export function countsByState(batches: Batch[]): [State, number][] {
+  const counts = batches.flatMap((batch) => batch.states ?? []);
+  const total = (state: State) =>
+    counts.reduce((sum, one) => sum + (stateOf(one.state) === state ? num(one.count) : 0), 0);
+  return states.map((state): [State, number] => [state, total(state)]).filter(([, tasks]) => tasks > 0);
 }
 
 export const sizeOf = (batches: Batch[]): number => batches.reduce((sum, { size }) => sum + size, 0);
@@ -42,28 +54,28 @@ export async function waitForJob(
   return job;
 }
 
-/** Returns the finished job. Without `taskIds`, the broker remembers which tasks matched. */
+/** Returns the finished job. Without `seenTasks`, the broker remembers which tasks matched. */
 export async function dryRun(
   action: BulkAction,
-  { filter, taskIds }: Omit<Batch, 'size'>,
+  { filter, seenTasks }: Omit<Batch, 'size'>,
   signal: AbortSignal,
   report: (matched: number) => void,
 ): Promise<BulkJob> {
   signal.throwIfAborted();
-  const spec = { action, filter, dryRun: true, keepSelection: !taskIds };
-  const { job = {} } = await (taskIds || filter.uniqueKey
-    ? call('BulkService/StartSelectedBulkJob', { spec, taskIds })
+  const spec = { action, filter, dryRun: true, keepSelection: !seenTasks };
+  const { job = {} } = await (seenTasks || filter.uniqueKey
+    ? call('BulkService/StartSelectedBulkJob', { spec, seenTasks })
     : call('BulkService/StartBulkJob', { spec }));
   return waitForJob(job, ({ matched }) => report(num(matched)), signal);
 }
 
 export async function startBatch(
-  { filter, taskIds, dryRunJobId }: Batch,
+  { filter, seenTasks, dryRunJobId }: Batch,
   spec: BulkJobSpec,
   requestId: string,
 ): Promise<BulkJob> {
   try {
-    const request = { spec: { ...spec, filter }, requestId, taskIds, dryRunJobId };
+    const request = { spec: { ...spec, filter }, requestId, seenTasks, dryRunJobId };
     return (await call('BulkService/StartSelectedBulkJob', request)).job ?? {};
   } catch (thrown) {
     const { code, message } = asCallError(thrown);

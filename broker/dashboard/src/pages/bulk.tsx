@@ -8,8 +8,9 @@ import { Loading } from '../parts/loading';
 import { Table, type Column } from '../parts/table';
 import { Ago } from '../parts/time';
 import { toParams } from '../rules/filter';
+import { jobHref } from '../rules/job_link';
 import { useLoad } from '../state/load';
-import { queueHref, route, setParams, tasksHref } from '../state/route';
+import { route, setParams, tasksHref } from '../state/route';
 import type { Status } from '../state/status';
 import { count, rate, some } from '../text/format';
 
@@ -32,13 +33,16 @@ function Progress({ job, queues }: { job: BulkJob; queues: Queue[] }) {
   const done = num(job.changed);
   return (
     <>
-      {job.spec?.dryRun ? `${count(job.matched)} matched` : `${count(done)} changed`}
+      {job.spec?.dryRun ? `${count(job.matched)} matched` : `${count(done - num(job.askedToStop))} changed`}
+      {job.askedToStop && `, ${count(job.askedToStop)} asked to stop`}
       {left !== undefined && <Bar value={done} max={done + left} label="Tasks changed" />}
       <small>
         {left !== undefined ? `at most ${count(left)} left` : `${count(job.seen)} scanned`}
         {job.skipped && `, ${count(job.skipped)} skipped`}
         {job.superseded && `, ${count(job.superseded)} superseded`}
         {job.expired && `, ${count(job.expired)} expired`}
+        {num(job.notDue) > 0 && `, ${count(job.notDue)} scheduled or snoozed left waiting`}
+        {job.withoutInput && `, ${count(job.withoutInput)} without retained input`}
       </small>
       {job.related?.deleted && <small>{some(num(job.related.deleted), 'child or event task')}</small>}
     </>
@@ -56,11 +60,9 @@ const columns = (queues: Queue[]): Column<BulkJob>[] => [
       const terms = Object.entries({ ...others, to, limit, rate: perSecond && rate(perSecond) }).filter(
         ([, value]) => value,
       );
-      // A finished erasure keeps only hashes of its filter, which would match nothing.
-      const redacted = Object.values(others).some((value) => value?.startsWith('sha256:'));
       return (
         <>
-          <a href={redacted ? queueHref(queue) : tasksHref(toParams(filter))}>
+          <a href={jobHref(job)}>
             {dryRun && 'dry run: '}
             {enumWords(action, 'BULK_ACTION')} in {queue}
           </a>

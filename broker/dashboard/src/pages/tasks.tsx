@@ -1,5 +1,5 @@
-import { useLayoutEffect, useReducer, useRef } from 'preact/hooks';
-import { openAction } from '../actions/action';
+import { useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks';
+import { openAction, type Action } from '../actions/action';
 import { bulkVerbs, matchingAction } from '../actions/bulk';
 import { findTasks, type TaskCursor } from '../api/lists';
 import { states } from '../api/values';
@@ -29,6 +29,23 @@ interface Props {
   status: Status;
   counts: Counts;
   live: boolean;
+  /** The filter's fields differ from the list. */
+  edited: boolean;
+}
+
+// The filter that found each page, by the page's first task. An age such as "10s" is a fixed time in it.
+const filterOfPage = new WeakMap<Task, TaskFilter>();
+
+async function readPage(from: TaskCursor, signal: AbortSignal) {
+  const page = await findTasks(from, rowsAtOnce, signal);
+  if (page.items[0] && from.filters[0]) filterOfPage.set(page.items[0], from.filters[0]);
+  return page;
+}
+
+function actionsOnAll([first]: Task[], params: Params, { queues }: Status): Action[] {
+  const filter = first && filterOfPage.get(first);
+  const verbs = bulkVerbs(!!params['dead-letter-source'] && params.state !== 'dead');
+  return filter ? verbs.map((verb) => matchingAction(verb, filter, queues)) : [];
 }
 
 const nounOf = ({ workflows }: Params) => (workflows ? 'workflow' : 'task');
@@ -50,7 +67,7 @@ const listCommand = (params: Params) =>
     'created-before': withZone(params['created-before'], usesUtc()),
   });
 
-function Results({ params, status, counts, live }: Props) {
+function Results({ params, status, counts, live, edited }: Props) {
   const touch = useRef(false);
   const area = useRef<HTMLDivElement>(null);
   const [, redraw] = useReducer<number, unknown>((renders) => renders + 1, 0);
@@ -64,7 +81,7 @@ function Results({ params, status, counts, live }: Props) {
     return has('table :focus-visible') ? 'row focused' : undefined;
   };
   const list = useLongList<Task, TaskCursor>(
-    (from, signal) => findTasks(from ?? { filters: [toFilter(params)] }, rowsAtOnce, signal),
+    (from, signal) => readPage(from ?? { filters: [toFilter(params)] }, signal),
     [],
     live ? { paused: () => !!pauseReason() } : undefined,
   );
@@ -100,10 +117,12 @@ function Results({ params, status, counts, live }: Props) {
               <TaskTable
                 tasks={items}
                 selection={selection}
-                summary={`${next ? totalOf(params, counts) : some(items.length, nounOf(params))}, newest first`}
-                actions={bulkVerbs(!!params['dead-letter-source'] && params.state !== 'dead').map((verb) =>
-                  matchingAction(verb, toFilter(params), status.queues),
-                )}
+                summary={
+                  edited
+                    ? 'The filter has changed. Press Search to apply it.'
+                    : `${next ? totalOf(params, counts) : some(items.length, nounOf(params))}, newest first`
+                }
+                actions={edited ? [] : actionsOnAll(items, params, status)}
                 more={list.more}
                 busy={list.busy}
               />
@@ -134,12 +153,13 @@ export function Tasks({ status, workflows }: { status: Status; workflows?: boole
   if (workflows) params.workflows = 'yes';
   const live = route.value.params.live === 'yes';
   const counts = useCounts(params, status, live);
+  const [edited, setEdited] = useState(false);
   return (
     <>
       <Heading title={workflows ? 'Workflows' : 'Tasks'} />
-      <FilterBar {...{ params, status, counts }} />
+      <FilterBar {...{ params, status, counts }} onEdited={setEdited} />
       {params.search && <ExactMatch text={params.search} queue={params.queue} />}
-      <Results key={tasksHref(params)} {...{ params, status, counts, live }} />
+      <Results key={tasksHref(params)} {...{ params, status, counts, live, edited }} />
     </>
   );
 }

@@ -11,11 +11,18 @@ interface Props {
   dates: string[];
   /** Parameters that are not part of the filter. */
   keep?: Params;
+  /** Reports whether the fields hold changes that have not been submitted. */
+  onEdited?: (edited: boolean) => void;
   children: ComponentChildren;
 }
 
+const isEdited = (form: HTMLFormElement) =>
+  [...form.querySelectorAll('input')].some(
+    ({ name, value, defaultValue }) => name && value.trim() !== defaultValue.trim(),
+  );
+
 /** A form whose values become the parameters of this page's address. */
-export function FilterForm({ dates, keep, children }: Props) {
+export function FilterForm({ dates, keep, onEdited, children }: Props) {
   const form = useRef<HTMLFormElement>(null);
   const { page, params } = route.value;
   const address = href(page, '', params);
@@ -27,13 +34,16 @@ export function FilterForm({ dates, keep, children }: Props) {
       class="card filter"
       role="search"
       aria-label="Filter"
+      onInput={(event) => onEdited?.(isEdited(event.currentTarget))}
+      onReset={() => onEdited?.(false)}
       onSubmit={(event) => {
         event.preventDefault();
         const values: Params = valuesOf(event.currentTarget);
         for (const name of dates) values[name] = withZone(values[name], usesUtc());
         const next = href(page, '', { ...values, ...keep });
-        if (next === address) reloadAll();
-        else go(next);
+        if (next !== address) return go(next);
+        event.currentTarget.reset();
+        reloadAll();
       }}
     >
       {children}

@@ -22,6 +22,7 @@ export const filterNames = [
   'where',
   'parent',
   'dead-letter-source',
+  'worker',
 ] as const;
 
 export function statesOf(params: Params): State[] {
@@ -31,12 +32,12 @@ export function statesOf(params: Params): State[] {
 
 /** Throws if a state or a time is wrong. A time such as "2h" counts back from now. */
 export function toFilter(params: Params): TaskFilter {
-  const { queue, type, error, tag, key, group, where, parent, search: text } = params;
+  const { queue, type, error, tag, key, group, where, parent, worker, search: text } = params;
   const readsPayloads = queue ? may('read-payloads', queue) : maySomewhere('read-payloads');
   const unknown = params.state?.split(',').find((name) => name && !states.some((state) => state === name));
   if (unknown) throw new Error(`Invalid state "${unknown}". Use one of: ${states.join(', ')}`);
   return {
-    ...{ queue, type, error, tag, key, group, where, parent, text },
+    ...{ queue, type, error, tag, key, group, where, parent, worker, text },
     uniqueKey: params['unique-key'],
     deadLetterSource: params['dead-letter-source'],
     workflows: params.workflows ? true : undefined,
@@ -51,7 +52,7 @@ export function toFilter(params: Params): TaskFilter {
 export const searchOptions = ({ text, searchPayloads }: TaskFilter) => ({ 'skip-payloads': !!text && !searchPayloads });
 
 export function toParams(filter: TaskFilter): Params {
-  const { queue, type, error, tag, key, group, where, parent } = filter;
+  const { queue, type, error, tag, key, group, where, parent, worker } = filter;
   const workflows = filter.workflows ? 'yes' : undefined;
   const state = filter.states?.map(stateOf).join(',');
   const times = { 'created-after': filter.startCreateTime, 'created-before': filter.endCreateTime };
@@ -68,6 +69,7 @@ export function toParams(filter: TaskFilter): Params {
     ...times,
     where,
     parent,
+    worker,
     workflows,
     search: filter.text,
   };

@@ -1,7 +1,6 @@
 import { asCallError, call } from '../api/connect';
 import { reloadAll } from '../state/load';
-import { go, href, queueHref, route, taskHref } from '../state/route';
-import { status } from '../state/status';
+import { go, href, route, taskHref } from '../state/route';
 import { canBeOutboxUid, canBeTaskId } from './identifiers';
 
 /** A unique key may look like a task ID or an outbox uid. Other errors are left to the task's page. */
@@ -13,7 +12,6 @@ const findTaskId = (taskId: string): Promise<string | undefined> =>
   );
 
 async function search(text: string): Promise<void> {
-  if (status.value.data?.queues.some(({ name }) => name === text)) return go(queueHref(text));
   const origin = route.value;
   const taskId = canBeTaskId(text) || canBeOutboxUid(text) ? await findTaskId(text) : undefined;
   const target = taskId ? taskHref(taskId) : href('search', text);

@@ -56,13 +56,13 @@ export function SearchResults({ text, status }: { text: string; status: Status }
   return (
     <>
       <Heading title={`Results for "${text}"`} />
-      {canBeUniqueKey(text) && <Matches identifier="unique key" params={{ 'unique-key': text }} />}
-      {canBeTag(text) && <Matches identifier="tag" params={{ tag: text }} />}
       {queues.length > 0 && (
         <Card title="Queues">
           <QueueTable queues={queues} />
         </Card>
       )}
+      {canBeUniqueKey(text) && <Matches identifier="unique key" params={{ 'unique-key': text }} />}
+      {canBeTag(text) && <Matches identifier="tag" params={{ tag: text }} />}
       <p>
         Unique keys and tags must match exactly. <a href={tasksHref({ search: text })}>Search all fields</a> to find
         partial matches, FIFO keys, groups, errors and payloads.

@@ -1,13 +1,13 @@
 import { num, stateOf } from '../api/values';
 import type { Task } from '../gen/api';
-import { Bar, StateBadge } from '../parts/bits';
+import { Badge, Bar, StateBadge } from '../parts/bits';
 import { BytesPreview } from '../parts/bytes_preview';
 import type { Column } from '../parts/table';
 import { Ago } from '../parts/time';
 import { queueHref, taskHref, tasksHref, workflowHref } from '../state/route';
 import { stripAnsi } from '../text/ansi';
 import { duration } from '../text/format';
-import { currentStepOf, deadReasonOf, lastErrorOf } from '../text/task';
+import { currentStepOf, deadReasonOf, failingStepOf, lastErrorOf } from '../text/task';
 import { ParentLink } from '../workflow/parent_link';
 import type { Selection } from './selection';
 
@@ -59,7 +59,7 @@ function Detail({ task }: { task: Task }) {
 }
 
 function NextOrLastEvent({ task: { state, runTime, endTime, progress } }: { task: Task }) {
-  if (progress && state !== 'TASK_STATE_RETRYABLE')
+  if (progress && !endTime && state !== 'TASK_STATE_RETRYABLE')
     return <Bar value={progress.percent ?? 0} max={100} label="Progress" />;
   if (endTime)
     return (
@@ -127,6 +127,11 @@ export const taskColumns: Column<Task>[] = [
             Current step: <b>{currentStepOf(task)}</b>
           </small>
         )}
+        {task.failingStep && (
+          <small class="one-line alarm" title={failingStepOf(task)}>
+            {failingStepOf(task)}
+          </small>
+        )}
         {task.deadLetterSource && <small class="one-line">Dead-lettered from {task.deadLetterSource}</small>}
         <Detail task={task} />
         {task.spec?.parent && (
@@ -149,7 +154,7 @@ export const taskColumns: Column<Task>[] = [
     title: 'State',
     cell: (task) => (
       <>
-        <StateBadge state={stateOf(task.state)} />
+        {task.snoozed ? <Badge tone="plain">snoozed</Badge> : <StateBadge state={stateOf(task.state)} />}
         <NextOrLastEvent task={task} />
       </>
     ),

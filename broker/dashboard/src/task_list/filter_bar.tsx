@@ -10,7 +10,18 @@ import { count, shortCount } from '../text/format';
 import type { Counts, StateCount } from './counts';
 
 const dates = ['created-after', 'created-before'];
-const advanced = ['error', 'unique-key', 'tag', 'key', 'group', 'where', 'parent', 'dead-letter-source', ...dates];
+const advanced = [
+  'error',
+  'unique-key',
+  'tag',
+  'key',
+  'group',
+  'where',
+  'parent',
+  'dead-letter-source',
+  'worker',
+  ...dates,
+];
 
 const written = ({ value, partial }: StateCount) =>
   (value < 1e6 ? count(value) : shortCount(value)) + (partial ? '+' : '');
@@ -35,7 +46,14 @@ const States = ({ params, counts }: { params: Params; counts: Counts }) => (
   </div>
 );
 
-export function FilterBar({ params, status, counts }: { params: Params; status: Status; counts: Counts }) {
+interface Props {
+  params: Params;
+  status: Status;
+  counts: Counts;
+  onEdited: (edited: boolean) => void;
+}
+
+export function FilterBar({ params, status, counts, onEdited }: Props) {
   const field = (name: string, label: string, hint?: string) => ({
     name,
     label,
@@ -47,7 +65,7 @@ export function FilterBar({ params, status, counts }: { params: Params; status: 
   const payloads = maySomewhere('read-payloads');
   const { live } = route.value.params;
   return (
-    <FilterForm dates={dates} keep={{ live }}>
+    <FilterForm dates={dates} keep={{ live }} onEdited={onEdited}>
       <div class="fields task-search">
         <Input
           field={field('search', 'Search', `${payloads ? 'Payload, error' : 'Error'}, ID, type, tag, key or group`)}
@@ -73,6 +91,10 @@ export function FilterBar({ params, status, counts }: { params: Params; status: 
           <Input field={field('group', 'Group')} />
           <Input field={field('parent', 'Parent workflow', 'Task ID')} />
           <Input field={field('dead-letter-source', 'Dead-lettered from', 'Source queue, or * for any')} />
+          <Input
+            field={field('worker', 'Running on worker')}
+            offers={[...new Set(status.workers.map(({ name = '' }) => name))]}
+          />
           {payloads && <Input wide field={field('where', 'Payload condition', 'e.g. payload.customer == 42')} />}
         </div>
       </details>
