@@ -130,8 +130,7 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnWelcome(bool resumed, absl::Durati
   }
   // What was saved may not have arrived; it goes before the outcomes. What we hold under a newer lease comes last.
   for (const OutcomeReport& report : pending_) {
-    if (report.checkpoint)
-      SetCheckpoint(*report.checkpoint, progress_[report.task] = {report.task, report.token, 0, {}});
+    if (report.last_report != nullptr) progress_[report.task] = *report.last_report;
   }
   for (const auto& [id, task] : tasks_) {
     if (task.percent == 0 && task.text.empty() && !task.checkpoint) continue;
@@ -361,13 +360,18 @@ void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration n
   if (const auto counted = Classify(outcome); stats != nullptr && counted != monitoring::AttemptOutcome::kCompleted) {
     std::exchange(stats, nullptr)->Record(counted, run_duration);
   }
-  // Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
   const bool done = outcome.kind() == Outcome::Kind::kDone;
-  if (const auto told = progress_.find(id); told != progress_.end() && (done || !told->second.checkpoint)) {
-    if (outcome.awaited_steps().empty()) progress_.erase(told);  // a suspended task keeps its progress
+  std::shared_ptr<ProgressReport> last_report;
+  if (task.percent != 0 || !task.text.empty() || task.checkpoint) {
+    last_report = std::make_shared<ProgressReport>(id, task.token, task.percent, task.text);
+    if (done) {  // no attempt follows that needs the checkpoint
+      if (const auto unsent = progress_.find(id); unsent != progress_.end()) unsent->second = *last_report;
+    } else if (task.checkpoint) {
+      SetCheckpoint(*task.checkpoint, *last_report);
+    }
   }
-  pending_.push_back({id, task.token, std::move(outcome), run_duration,
-                      done ? std::nullopt : std::move(task.checkpoint), stats, std::move(task.hooks), task.label});
+  pending_.push_back({id, task.token, std::move(outcome), run_duration, std::move(last_report), stats,
+                      std::move(task.hooks), task.label});
   if (!done) LogIfFailed(pending_.back());  // a completion fails only when it is sent
 }
 

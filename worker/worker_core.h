@@ -55,19 +55,6 @@ class WorkerCore {
     int max_stuck = 8;
   };
 
-  // One outcome on its way.
-  struct OutcomeReport {
-    TaskId task;
-    uint64_t token = 0;
-    Outcome outcome;
-    absl::Duration run_duration;  // zero: it never started
-    // What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
-    std::optional<SavedCheckpoint> checkpoint = {};
-    monitoring::AttemptStats* uncounted = nullptr;  // a completion counts once the broker has accepted it
-    std::shared_ptr<worker_hooks::Attempt> hooks = {};
-    AttemptLabel label = {};
-    bool logged = false;  // as a failed attempt
-  };
   struct ProgressReport {
     TaskId task;
     uint64_t token = 0;
@@ -75,6 +62,19 @@ class WorkerCore {
     std::string text;
     std::optional<std::string> checkpoint = {};  // absent: what was saved stays
     FollowUpPrefix follow_ups = {};              // of the checkpoint
+  };
+  // One outcome on its way.
+  struct OutcomeReport {
+    TaskId task;
+    uint64_t token = 0;
+    Outcome outcome;
+    absl::Duration run_duration;  // zero: it never started
+    // The last progress and the checkpoint, or null. Sent again if the connection breaks before the acknowledgement.
+    std::shared_ptr<const ProgressReport> last_report = {};
+    monitoring::AttemptStats* uncounted = nullptr;  // a completion counts once the broker has accepted it
+    std::shared_ptr<worker_hooks::Attempt> hooks = {};
+    AttemptLabel label = {};
+    bool logged = false;  // as a failed attempt
   };
   struct LogReport {
     TaskId task;

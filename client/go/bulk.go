@@ -21,7 +21,7 @@ type BulkAction string
 // The actions.
 const (
 	BulkCancel BulkAction = "cancel" // tasks that wait or run
-	BulkRetry  BulkAction = "retry"  // scheduled and retryable ones run now, dead ones run again
+	BulkRetry  BulkAction = "retry"  // retryable and dead ones; scheduled and snoozed ones only if the filter names their state
 	BulkDelete BulkAction = "delete" // waiting, dead and cancelled tasks; completed ones only if the filter names that state
 	BulkRerun  BulkAction = "rerun"  // finished ones that kept their input
 	BulkMove   BulkAction = "move"   // waiting ones, to TargetQueue
@@ -75,6 +75,20 @@ type BulkJob struct {
 	Superseded int
 	// Expired counts the skipped tasks that were not redriven because they have expired.
 	Expired int
+	// NotDue counts the scheduled and snoozed tasks that a retry without states has left waiting.
+	NotDue int
+	// AskedToStop counts the changed tasks that were running, so that a cancellation only asked them to stop.
+	AskedToStop int
+	// WithoutInput counts the tasks that cannot be rerun because their input was not kept.
+	WithoutInput int
+	// MatchedStates counts the matched tasks of a dry run by state.
+	MatchedStates []StateCount
+}
+
+// A StateCount is the number of tasks in one state.
+type StateCount struct {
+	State State
+	Count int
 }
 
 // Ended says whether the job is done, stopped or failed.

@@ -140,21 +140,20 @@ type Queue struct {
 	CreateTime time.Time
 	Stats      QueueStats
 	Pauses     []QueuePause
-
-	Warnings        []Warning // of the last 3 days
-	IgnoredWarnings []string  // codes
+	Findings   []Finding // what `penstock status` reports about this queue
 
 	DeadLetterSources []string // the queues that have this one as their DeadLetterQueue
 	ChosenSettings    []string // set for this queue, such as "retry_policy.max_attempts"; the others follow the broker
 }
 
-// A Warning reports a use of a queue or throttle that probably has an unintended effect.
-type Warning struct {
-	Queue   string
-	Code    string
-	Subject string
-	Message string
-	Time    time.Time
+// A Finding is a current condition that an operator should know about; see docs/reference/findings.md.
+type Finding struct {
+	Code     string
+	Severity string // problem or notice
+	Subject  string
+	Type     string // the task type, if the finding concerns only one
+	Cause    string
+	Command  string // to run next
 }
 
 // A HeldKey is a FIFO key that a task holds: the others of the key wait for that one.

@@ -87,6 +87,20 @@ type Schedule struct {
 	Error        string
 	ErrorTime    time.Time
 	Suspended    bool // it does not fire, because the workers that declared it were replaced by workers that do not
+
+	Runs         []ScheduleRun // the most recent ones, newest first
+	FailedRuns   int           // since the last success or pause
+	LastRunError string        // of the newest of those
+	DeclaredBy   string        // a connected worker whose code declares it; Update and Delete then fail with ErrState
+}
+
+// A ScheduleRun is a task that a schedule has enqueued, and its outcome so far.
+type ScheduleRun struct {
+	TaskID         string
+	TickTime       time.Time
+	State          State
+	FailedAttempts int
+	Error          string // the start of the last one; empty once the task has completed
 }
 
 // Schedules makes and steers schedules; see Client.Schedules.

@@ -61,8 +61,12 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{QueueStats{}, &pb.QueueStats{}, ""},
 		{ReleaseStats{}, &pb.ReleaseStats{}, ""},
 		{WorkflowStop{}, &pb.WorkflowStop{}, ""},
-		{Queue{}, &pb.Queue{}, "sqs"}, // for operators; SQS clients use GetQueueAttributes
+		{Queue{}, &pb.Queue{}, "sqs"},      // for operators; SQS clients use GetQueueAttributes
+		{Finding{}, &pb.Finding{}, "kind"}, // always a queue
 		{HeldKey{}, &pb.HeldKey{}, ""},
+		{ScheduleRun{}, &pb.ScheduleRun{}, ""},
+		{StateCount{}, &pb.StateCount{}, ""},
+		{RetriedStep{}, &pb.StepFailure{}, ""},
 		{ScheduleTimes{}, &pb.ScheduleTimes{}, ""},
 		{Schedule{}, &pb.Schedule{}, ""},
 		{ScheduleChange{}, &pb.UpdateScheduleRequest{}, "name task update_mask"}, // the first is an argument, the second a NewTask

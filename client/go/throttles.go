@@ -66,7 +66,9 @@ type Throttle struct {
 	Meters        []ThrottleMeter // at most 100; not in lists
 	MoreMeters    bool
 	OpenCircuits  int // open or half-open
-	Warnings      []Warning
+
+	ThrottledTasks     int  // available tasks that it holds back; not in lists
+	MoreThrottledTasks bool // those counts are lower bounds
 }
 
 // A ThrottleMeter is what a throttle counts apart.
@@ -79,6 +81,8 @@ type ThrottleMeter struct {
 	Waiting   int
 	Circuit   string // closed, open or half_open; empty without a CircuitBreaker
 	Failures  int    // in the window of a closed circuit
+
+	ThrottledTasks int
 }
 
 // A ThrottleChange changes a throttle. What is nil or empty stays as it is; an empty slice that is not nil means all.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -123,7 +124,7 @@ type Attempt struct {
 	Error     *TaskFailure // set if it failed, was lost, was cancelled or stopped its workflow
 }
 
-// Progress is how far a running task is, in its handler's words.
+// Progress is the last report of a task's running attempt, or else of its last attempt.
 type Progress struct {
 	Percent    float64
 	Text       string
@@ -174,6 +175,16 @@ type TaskInfo struct {
 	Release string        // to which an unfinished or dead durable handler is pinned
 	Stop    *WorkflowStop // nil unless a durable handler is stopped
 	Files   []File        // the outputs of a completed task; omitted in lists
+
+	Snoozed     bool         // it is retryable because its handler snoozed it
+	FailingStep *RetriedStep // the first step of a workflow that is being retried after a failure
+}
+
+// A RetriedStep describes a failed attempt of a workflow's step, or of one of the step's children.
+type RetriedStep struct {
+	Step   string
+	TaskID string // the child; empty if the step ran inside the handler
+	Error  *TaskFailure
 }
 
 // A WorkflowStop says why a worker's code cannot continue a durable handler. The workflow keeps its steps and children.
@@ -214,7 +225,7 @@ var (
 func (e *EndedError) Error() string {
 	text := fmt.Sprintf("penstock: task %s is %s", e.Task.ID, e.Task.State)
 	if e.Task.State == Dead {
-		text += " (" + e.Task.DeadReason + ")"
+		text += " (" + strings.NewReplacer("attempts_used_up", "retries exhausted", "_", " ").Replace(e.Task.DeadReason) + ")"
 		if failure := e.Task.LastError(); failure != nil {
 			text += ": " + failure.String()
 		}
@@ -281,6 +292,8 @@ type TaskFilter struct {
 	Release string
 	// Stopped selects only workflows with TaskInfo.Stop.
 	Stopped bool
+	// Worker selects running tasks with this TaskInfo.Worker.
+	Worker string
 }
 
 // A TaskPage is a part of a list.

@@ -50,6 +50,9 @@ type StepInfo struct {
 	Attempts  int    // the failed attempts of a step with its own retries
 	Handled   bool   // the handler continued after the failure, which is therefore final
 
+	Retrying    int          // children that are being retried after a failure; 1 for such a step of the handler
+	LastFailure *RetriedStep // a recent one of those failures
+
 	// A fan-out is sealed once all its children are enqueued.
 	Children, Completed, Failed int
 	Sealed                      bool

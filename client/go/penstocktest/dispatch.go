@@ -78,6 +78,9 @@ func (s *store) dispatch() (bridge.Runner, []*pb.Delivery, error) {
 		}
 		s.token++
 		t.Attempt++
+		if len(t.steps) == 0 {
+			t.Progress = nil
+		}
 		t.forgetFailures()
 		t.restartOutput()
 		t.State = pb.TaskState_TASK_STATE_RUNNING
@@ -100,7 +103,11 @@ func (s *store) apply(request *pb.WorkRequest) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, report := range request.ProgressReports {
-		if t := s.byID[report.TaskId]; report.Checkpoint != nil && report.FencingToken != t.writer {
+		t := s.byID[report.TaskId]
+		if report.Percent != 0 || report.Text != "" {
+			t.Progress = &pb.Progress{Percent: report.Percent, Text: report.Text}
+		}
+		if report.Checkpoint != nil && report.FencingToken != t.writer {
 			t.Checkpoint, t.followUps = report.Checkpoint, report.FollowUps
 			t.keepFiles("")
 		}

@@ -1,6 +1,7 @@
 package penstocktest_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -43,5 +44,30 @@ func TestQueueCancelsListsAndWatches(t *testing.T) {
 	task.Payload = make([]byte, 1<<20)
 	if _, err := client.EnqueueMany(ctx, slices.Repeat([]penstock.NewTask{task}, 4)); !errors.Is(err, penstock.ErrInvalid) {
 		t.Errorf("an oversized batch: got %v", err)
+	}
+}
+
+func TestAWatchShowsTheLastProgress(t *testing.T) {
+	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+	render := penstock.Define[int, int]("q", "render")
+	worker := penstock.NewWorker(penstock.WorkerOptions{})
+	render.Handle(worker, func(_ context.Context, task *penstock.Task, _ int) (int, error) {
+		task.Progress(90, "page 9")
+		return 0, nil
+	})
+	queue.Work(worker)
+	id, err := render.Enqueue(t.Context(), queue.Client(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var seen string
+	for task, err := range queue.Client().Watch(t.Context(), id) {
+		if err != nil || task.Progress == nil {
+			t.Fatal(task, err)
+		}
+		seen += fmt.Sprint(task.State, " ", task.Progress.Percent, " ", task.Progress.Text)
+	}
+	if seen != "completed 90 page 9" {
+		t.Errorf("got %s", seen)
 	}
 }

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import argparse
 import re
 from pathlib import Path
 
 import pytest
 
 from penstock import default_client
+from penstock._command import add_arguments
 from worker_support import PATIENCE, is_running, until, worker_command
 
 pytestmark = pytest.mark.usefixtures("penstock_broker")
@@ -60,3 +62,17 @@ def test_reload_survives_a_syntax_error_and_leaves_no_worker(tmp_path: Path, kil
         (supervisor.kill if killed else supervisor.terminate)()
         assert supervisor.wait() == (-9 if killed else 0)
         until(lambda: not is_running(pid))
+
+
+def test_durations_and_sizes_have_the_formats_of_the_cli() -> None:
+    parser = argparse.ArgumentParser(exit_on_error=False)
+    add_arguments(parser)
+    for text, seconds in {"0.5": 0.5, "250ms": 0.25, "2m": 120, "5 min": 300, "1h30m": 5400, "1.5 h": 5400}.items():
+        assert parser.parse_args(["--drain-grace", text]).drain_grace == seconds
+    for text, size in {"64KiB": 65_536, "1.5 MiB": 1_572_864, "64 MB": 64_000_000, "1G": 1 << 30}.items():
+        assert parser.parse_args(["--max-memory-per-child", text]).max_memory_per_child == size
+    for text in ("", "soon", "2M", "1h30", "1,5h", "nan"):
+        with pytest.raises(argparse.ArgumentError, match=r"--drain-grace: expected a duration such as 30s"):
+            parser.parse_args(["--drain-grace", text])
+    with pytest.raises(argparse.ArgumentError, match="expected a size with a unit"):
+        parser.parse_args(["--max-memory-per-child", "512"])

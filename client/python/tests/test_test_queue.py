@@ -240,10 +240,67 @@ def test_retries_do_not_hide(error: BaseException, raised: type[BaseException]) 
         fail_once.enqueue()
 
 
+@handlers.task
+async def count_to_two(context: Context) -> None:
+    calls.append(asyncio.get_running_loop())
+    if context.attempt == 1:
+        context.progress(50, "one")
+        raise penstock.Retry("again")
+    context.progress(100, "two")
+
+
+CHANGES = [
+    ("available", None),
+    ("running", None),
+    ("running", "one"),
+    ("available", "one"),
+    ("running", None),
+    ("running", "two"),
+    ("completed", "two"),
+]
+
+
+def test_a_watch_runs_the_task_and_yields_every_change(penstock_queue: TestQueue) -> None:
+    client = penstock.Client()
+    task = count_to_two.options(unique_key="k").enqueue()
+    assert [(each.state, each.progress and each.progress.text) for each in client.watch(task)] == CHANGES
+    assert [each.state for each in client.watch_by_key("q", "k")] == ["completed"]
+    delayed = client.watch(record.options(delay=60).enqueue(1))
+    assert next(delayed).state == "scheduled"
+    with pytest.raises(errors.DeadlineExceeded, match="call advance"):
+        next(delayed)
+    penstock_queue.advance(60)
+    assert [each.state for each in delayed] == ["running", "completed"]
+
+
+def test_an_async_watch_runs_handlers_on_its_event_loop(penstock_queue: TestQueue) -> None:
+    async def main() -> None:
+        watch = penstock.AsyncClient().watch(await count_to_two.aenqueue())
+        assert [(each.state, each.progress and each.progress.text) async for each in watch] == CHANGES
+        assert set(calls) == {asyncio.get_running_loop()}
+
+    asyncio.run(main())
+
+
+def test_invalid_progress_names_the_argument(penstock_queue: TestQueue) -> None:
+    own = penstock.Handlers("q")
+
+    @own.task(max_attempts=1)
+    def report(context: Context, arguments: list[Any]) -> None:
+        context.progress(*arguments)
+
+    cases: list[tuple[list[Any], str]] = [([{"done": 1}], "percent: must be a number"), ([1, 2], "text: must be a str")]
+    for arguments, problem in cases:
+        with pytest.raises(errors.TaskDead, match=problem):
+            report.enqueue(arguments).wait()
+        with pytest.raises(errors.InvalidArgument, match=problem):
+            FakeContext().progress(*arguments)
+
+
 def test_what_is_not_modeled_raises(penstock_queue: TestQueue) -> None:
     client = penstock.Client()
     task = client.enqueue("q", "unhandled", start_within=5)
-    for call in (lambda: client.queues.pause("q"), lambda: next(client.watch(task)), lambda: penstock_queue.advance(9)):
+    for call in (lambda: client.queues.pause("q"), lambda: client.explain(task), lambda: penstock_queue.advance(9)):
         with pytest.raises(NotImplementedError, match="use TestBroker"):
             call()
     with pytest.raises(NotImplementedError, match="expire_time"):

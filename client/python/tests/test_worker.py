@@ -133,7 +133,7 @@ def test_exceptions_decide_about_the_task(penstock_broker: TestBroker) -> None:
         task = fails.enqueue()
         wait_for(client, task, "retryable")
         penstock_broker.advance(3601)
-        with pytest.raises(errors.TaskDead, match="attempts used up: LookupError: no such größe") as raised:
+        with pytest.raises(errors.TaskDead, match="retries exhausted: LookupError: no such größe") as raised:
             task.wait()
         error = raised.value.task.error
         assert error is not None

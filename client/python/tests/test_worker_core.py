@@ -191,12 +191,13 @@ def test_a_suspension_keeps_the_pending_progress() -> None:
     assert [each.text for each in frame(core).progress_reports] == ["half"]
 
 
-def test_progress_of_a_task_that_is_done_is_not_told() -> None:
+def test_the_last_progress_goes_with_the_outcome() -> None:
     core = make()
     run = start(core, "a")
     core.on_progress(run, 50, "half")
     core.on_finish(run, Outcome("done"), 1.0)
-    assert not frame(core).progress_reports
+    request = frame(core)
+    assert ([report.text for report in request.progress_reports], len(request.outcomes)) == (["half"], 1)
 
 
 def test_words_that_do_not_fit_go_first_and_outcomes_wait() -> None:

@@ -58,6 +58,10 @@ const scheduleStatus = [
   'error',
   'errorTime',
   'suspended',
+  'runs',
+  'failedRuns',
+  'lastRunError',
+  'declaredBy',
 ];
 const throttleStatus = [
   'name',
@@ -68,7 +72,8 @@ const throttleStatus = [
   'meters',
   'moreMeters',
   'openCircuits',
-  'warnings',
+  'throttledTasks',
+  'moreThrottledTasks',
 ];
 
 /** As `checkOptions`, but a modified copy of what `get` returned may keep its read-only `status` fields. */

@@ -119,6 +119,18 @@ export interface QueueStats {
   cache?: { hits: number; stale: number; joined: number; misses: number; invalidations: number } | undefined;
 }
 
+/** A current condition that an operator should know about; see docs/reference/findings.md. */
+export interface Finding {
+  code: string;
+  severity?: 'problem' | 'notice' | undefined;
+  subject: string;
+  /** The task type, if the finding concerns only one. */
+  type: string;
+  cause: string;
+  /** The command to run next. */
+  command: string;
+}
+
 export interface Queue {
   name: string;
   /** Those in force. */
@@ -132,6 +144,8 @@ export interface Queue {
   deadLetterSources?: string[];
   /** The settings that were set for this queue, such as `retry_policy.max_attempts`. The others follow the broker. */
   chosenSettings?: string[];
+  /** What `penstock status` reports about this queue. */
+  findings?: Finding[];
 }
 
 /** A FIFO key that a task holds. */
@@ -216,6 +230,23 @@ export interface Schedule {
   errorTime?: Date | undefined;
   /** It does not fire, because the workers that declared it were replaced by workers that do not. */
   suspended?: boolean;
+  /** The most recent runs, newest first. */
+  runs?: ScheduleRun[];
+  /** The runs that have failed since the last success or pause. */
+  failedRuns?: number;
+  lastRunError?: string;
+  /** A connected worker whose code declares the schedule, which therefore cannot be updated or deleted. */
+  declaredBy?: string;
+}
+
+/** A task that a schedule has enqueued, and its outcome so far. */
+export interface ScheduleRun {
+  taskId: string;
+  tickTime?: Date | undefined;
+  state?: TaskState | undefined;
+  failedAttempts: number;
+  /** The start of the last error. Empty once the task has completed. */
+  error: string;
 }
 
 export interface ThrottleRate {
@@ -286,6 +317,10 @@ export interface Throttle {
   circuitBreaker?: CircuitBreaker | undefined;
   /** The circuits that are open or half-open. */
   openCircuits: number;
+  /** The available tasks that it holds back. Lists omit it. */
+  throttledTasks?: number;
+  /** Whether those counts are lower bounds. */
+  moreThrottledTasks?: boolean;
 }
 
 export interface ThrottleMeter {
@@ -298,6 +333,7 @@ export interface ThrottleMeter {
   circuit?: 'closed' | 'open' | 'half_open' | undefined;
   /** The failed attempts in the window of a closed circuit. */
   failures: number;
+  throttledTasks?: number;
 }
 
 export interface BulkJobSpec {
@@ -339,5 +375,13 @@ export interface BulkJob {
   superseded?: number;
   /** The skipped tasks that were not redriven because they have expired. */
   expired?: number;
+  /** For a retry without states: the scheduled and snoozed tasks that it has left waiting. */
+  notDue?: number | undefined;
+  /** The changed tasks that were running, so that a cancellation only asked them to stop. */
+  askedToStop?: number;
+  /** The tasks that cannot be rerun because their input was not kept. */
+  withoutInput?: number;
+  /** For a dry run: the matched tasks by state. */
+  matchedStates?: { state?: TaskState | undefined; count: number }[];
   warnings?: string[];
 }

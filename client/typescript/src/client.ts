@@ -563,7 +563,9 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const error = task.attempts.findLast((attempt) => attempt.error !== undefined)?.error;
     if (task.state === 'dead') {
       const why = error === undefined ? '' : `: ${error.type === '' ? '' : `${error.type}: `}${error.message}`;
-      throw new PenstockError('ABORTED', `task ${taskId} is dead (${task.deadReason?.replaceAll('_', ' ')})${why}`);
+      const reason =
+        task.deadReason === 'attempts_used_up' ? 'retries exhausted' : task.deadReason?.replaceAll('_', ' ');
+      throw new PenstockError('ABORTED', `task ${taskId} is dead (${reason})${why}`);
     }
     const why = task.cancelReason === '' ? '' : `: ${task.cancelReason}`;
     throw new PenstockError('CANCELLED', `task ${taskId} was cancelled${why}`);

@@ -109,6 +109,7 @@ export const filter: Shape<tasks.TaskFilter> = {
   workflows: true,
   release: true,
   stopped: true,
+  worker: true,
 };
 
 const events: Shape<admin.EventSettings> = { queue: true, states: true, includeResult: true };

@@ -39,6 +39,14 @@ export type DeadReason =
   'attempts_used_up' | 'rejected' | 'expired' | 'dropped' | 'timed_out' | 'quarantined' | 'child_failed';
 export type AttemptOutcome = 'completed' | 'failed' | 'snoozed' | 'released' | 'lost' | 'cancelled' | 'stopped';
 
+/** A failed attempt of a workflow's step, or of one of the step's children. */
+export interface RetriedStep {
+  step: string;
+  /** The child. Empty if the step ran inside the handler. */
+  taskId: string;
+  error?: TaskError | undefined;
+}
+
 /** How failed attempts are repeated. What is left out is the queue's. */
 export interface RetryPolicy {
   /** Runs in all, the first included. */
@@ -313,6 +321,7 @@ export interface Task {
   lostRuns: number;
   /** The lost runs that count towards the queue's `maxCrashes`. */
   crashes: number;
+  /** The last report of the running attempt, or else of the last attempt. */
   progress?: Progress | undefined;
   /** The number of items and restarts in its output stream. */
   outputEntries?: number;
@@ -349,6 +358,10 @@ export interface Task {
   release?: string;
   /** Present while the workflow is stopped. */
   stop?: WorkflowStop | undefined;
+  /** Whether the task is retryable because its handler snoozed it. */
+  snoozed?: boolean;
+  /** The first step of a workflow that is being retried after a failure. */
+  failingStep?: RetriedStep | undefined;
   /** The output files of a completed task. Empty in lists. */
   files?: TaskFile[];
   /** Its input files, as long as the payload is kept. */
@@ -421,6 +434,8 @@ export interface TaskFilter {
   release?: string | undefined;
   /** Only workflows with `stop`. */
   stopped?: boolean | undefined;
+  /** Running tasks on the worker with this name. */
+  worker?: string | undefined;
 }
 
 /** Selects tasks of all queues that the caller may read. */

@@ -1,5 +1,6 @@
 // No call ignores an option.
 import assert from 'node:assert/strict';
+import { parseDuration } from '../src/command/duration';
 import { test } from 'node:test';
 import { Client } from '../src/index';
 import { TestBroker } from '../src/testing';
@@ -138,4 +139,15 @@ test('what the broker returned can be passed back', async () => {
   assert.equal((await client.schedules.update('back', { ...schedule, note: 'new' })).note, 'new');
   const { settings } = await client.queues.get('back');
   assert.equal((await client.queues.update('back', { ...settings, maxWaiting: 5 })).settings?.maxWaiting, 5);
+});
+
+test('the worker command accepts the durations of the CLI', () => {
+  const texts = ['0.5', '250ms', '2m', '5 min', '1h30m', '1.5 h'];
+  assert.deepEqual(
+    texts.map((text) => parseDuration(text, '--drain-grace')),
+    [500, 250, 120_000, 300_000, 5_400_000, 5_400_000],
+  );
+  for (const text of ['', 'soon', '2M', '1h30', '1,5h']) {
+    assert.throws(() => parseDuration(text, '--drain-grace'), /--drain-grace must be a duration/);
+  }
 });

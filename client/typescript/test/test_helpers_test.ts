@@ -42,6 +42,36 @@ test('runUntilIdle runs retries, follow-up tasks and hooks', async () => {
   assert.deepEqual(events, ['start', 'failed', 'failed', 'audit', 'stop']);
 });
 
+test('a watch yields every state and progress report', async () => {
+  const worker = new Worker().handle(welcome, (_, task) => {
+    task.progress(50 * task.attempt);
+    if (task.attempt === 1) throw new Error('again');
+    return 'sent';
+  });
+  const queue = new TestQueue({ worker });
+  const { id } = await queue.client.enqueue(welcome.with({ to: 'ada' }));
+  const watch = queue.client.watch(id);
+  assert.equal((await watch.next()).value!.state, 'available');
+  const seen: string[] = [];
+  const read = async (): Promise<void> => {
+    for await (const { state, progress } of watch) seen.push(`${state} ${progress?.percent ?? '-'}`);
+  };
+  await Promise.all([read(), queue.runUntilIdle()]);
+  assert.equal(seen.join(', '), 'running -, running 50, available 50, running -, running 100, completed 100');
+
+  const waiting = await queue.client.enqueue(audit.with());
+  const controller = new AbortController();
+  const [aborted, closed] = [
+    queue.client.watch(waiting.id, { signal: controller.signal }),
+    queue.client.watch(waiting.id),
+  ];
+  await Promise.all([aborted.next(), closed.next()]);
+  controller.abort(new Error('the page was closed'));
+  await assert.rejects(aborted.next(), /the page was closed/);
+  await queue.close();
+  await assert.rejects(closed.next(), { code: 'CANCELLED' });
+});
+
 test('a dead task fails the run with its cause, after the other tasks', async () => {
   const cause = new Error('no mailbox');
   const worker = new Worker().handle(welcome, () => Promise.reject(cause));

@@ -173,7 +173,6 @@ test('an upload whose task is cancelled fails, and both programs stop gracefully
 
 test('the example raises no warning, and enqueueIn needs a transaction', limit, async (t) => {
   assert.doesNotMatch(log, /\[warning /);
-  assert.doesNotMatch(JSON.stringify(await client.call('AdminService.ListQueues')), /"warnings"/);
   const connection = await connect();
   t.after(() => connection.end());
   await connection.query(

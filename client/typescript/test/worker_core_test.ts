@@ -202,13 +202,18 @@ test('tasks that the main thread does not begin go back after a second, and no m
   assert.equal(rig.request(3000)!.credit, 1);
 });
 
-test('a suspension keeps the pending progress', () => {
-  const rig = new Rig();
-  const index = rig.deliver('a');
-  rig.begin(index);
-  rig.core.onProgress(index, 50, 'half');
-  rig.end(index, 5, { snoozed: { steps: ['nap'] } });
-  assert.equal(rig.request(5)!.progressReports[0]?.text, 'half');
+test('the last progress goes with every outcome, also on a new stream', () => {
+  for (const outcome of [{ completed: {} }, { failed: {} }, { snoozed: { steps: ['nap'] } }]) {
+    const rig = new Rig();
+    const index = rig.deliver('a');
+    rig.begin(index);
+    rig.core.onProgress(index, 50, 'half');
+    rig.end(index, 5, outcome);
+    assert.equal(rig.request(5)!.progressReports[0]?.text, 'half');
+    rig.core.onDisconnected();
+    rig.core.onWelcome(true, lease, [], [], 10);
+    assert.equal(rig.request(10)!.progressReports[0]?.text, 'half');
+  }
 });
 
 test('what a handler said goes before its outcome, and a checkpoint is told again after a cut', () => {

@@ -128,7 +128,7 @@ describe('worker processes', { concurrency: 3 }, () => {
   test('a timed-out handler that blocks the event loop exits with code 70', async (t) => {
     // The exit follows the drain grace, so it also shows that the flag overrides the option.
     const env = { WORKER_OPTIONS: JSON.stringify({ drainGrace: '1h' }) };
-    const { printed, exitCode } = command(t, [app, '-Q', 'blocked', '--drain-grace', '0.1'], env);
+    const { printed, exitCode } = command(t, [app, '-Q', 'blocked', '--drain-grace', '100ms'], env);
     await client.enqueue('blocked', 'block', 1, { runTimeout: 20, maxAttempts: 1 });
     assert.equal(await exitCode, 70);
     await printed(/blocks the event loop/);
@@ -150,7 +150,7 @@ describe('worker processes', { concurrency: 3 }, () => {
     const cwd = directory(t, { 'empty.mjs': '', 'starts.cjs': `(${exportApp}).start()` });
     const cases: [string[], number, RegExp][] = [
       [[app, '--concurrency', 'many'], 2, /positive integer/],
-      [[app, '--drain-grace', 'soon'], 2, /number of seconds/],
+      [[app, '--drain-grace', 'soon'], 2, /must be a duration such as 30s/],
       [['missing.js'], 2, /does not exist/],
       [['empty.mjs'], 2, /export default worker/],
       [['starts.cjs'], 1, /without starting it/],

@@ -23,6 +23,15 @@
   then:
     - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {settings: *settings}}}
 
+- rule: a queue shows its findings
+  given:
+    - {do: queue.create, queue: $queue}
+  when:
+    - {do: queue.pause, queue: $queue}
+  then:
+    - {call: AdminService.GetQueue, with: {name: $queue}, until: {queue: {findings: [{code: paused}]}}}
+    - {do: queue.get, queue: $queue, ok: {findings: [{code: paused, severity: notice, command: !has resume}]}}
+
 - rule: a queue names its dead-letter queue
   given:
     - {do: queue.create, queue: $queue.failed}
@@ -197,6 +206,41 @@
     - {task: $three, is: {state: available}}
     - {do: bulk.get, job_id: $job, ok: {state: done}}
     - {do: bulk.stop, job_id: $job, fails: FAILED_PRECONDITION}
+
+- rule: a bulk retry leaves future tasks, and a dry run counts by state
+  given:
+    - {do: enqueue, task: {type: later, delay: 3600}, ok: {task_id: !as task}}
+  when:
+    - {do: bulk.start, spec: {action: retry, filter: {queue: $queue, type: later}}, ok: {job_id: !as retry}}
+    - {do: bulk.start, spec: {action: cancel, filter: {queue: $queue}, dry_run: true}, ok: {job_id: !as count}}
+  then:
+    - {do: bulk.wait, job_id: $retry, ok: {state: done, changed: 0, not_due: 1}}
+    - {do: bulk.wait, job_id: $count, ok: {matched_states: [{state: scheduled, count: 1}]}}
+    - {task: $task, is: {state: scheduled}}
+
+- rule: a list selects the running tasks of one worker
+  given:
+    - {do: work}
+    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+    - {event: run}
+    - {task: $task, until: {state: running, worker: !as worker_name}}
+  then:
+    - {do: list, filter: {queue: $queue, worker: $worker_name}, ok: {tasks: [{task_id: $task}]}}
+    - {do: list, filter: {queue: $queue, worker: another}, ok: {tasks: []}}
+
+- rule: a schedule shows the outcomes of its runs
+  given:
+    - {do: work}
+    - {do: schedule.create, schedule: {name: $name, times: {interval: 86400}, task: {queue: $queue, type: work}}}
+  when:
+    - {call: ScheduleService.RunScheduleNow, with: {name: $name}, ok: {task_id: !as task}}
+    - {event: run, task_id: $task, run: !as run}
+    - {do: end, run: $run, outcome: reject, error: {message: no data}}
+    - {task: $task, until: {state: dead}}
+  then:
+    - do: schedule.get
+      name: $name
+      ok: {runs: [{task_id: $task, state: dead, error: !has no data}], failed_runs: 1, last_run_error: !has no data}
 
 - rule: a bulk job whose answer is lost is started once
   broker: {limits.bulk-jobs: 2}  # one that no other case gives jobs to

@@ -434,6 +434,22 @@
   then:
     - {call: TaskService.GetTask, with: {task_id: $task}, until: {task: {progress: {percent: 50, text: half}}}}
 
+- rule: the last progress stays with an outcome that waited for the broker, after $each
+  each: [done, reject]
+  given:
+    - {do: work}
+    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+    - {event: run, run: !as run}
+    - {do: progress, run: $run, percent: 50, text: half}
+    - {task: $task, until: {progress: {percent: 50}}}
+  when:
+    - broker: stop
+    - {do: progress, run: $run, percent: 90, text: almost}
+    - {do: end, run: $run, outcome: $each, error: {message: invalid}}
+    - broker: start
+  then:
+    - {do: wait, task_id: $task, ok: {attempt: 1, progress: {percent: 90, text: almost}}}
+
 - rule: a worker stops without a broker
   given:
     - {do: work}

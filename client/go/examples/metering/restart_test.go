@@ -208,7 +208,4 @@ func TestTotalsStayExactThroughRestarts(t *testing.T) {
 	s.expectExactTotals("a graceful shutdown")
 	check(api.Process.Signal(syscall.SIGTERM))
 	check(api.Wait())
-	if warnings := must(s.broker.Client().Queues().Get(t.Context(), "usage")).Warnings; len(warnings) > 0 {
-		t.Errorf("the queue has warnings: %+v", warnings)
-	}
 }

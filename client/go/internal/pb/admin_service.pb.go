@@ -222,7 +222,7 @@ func (x ReplicaCompaction_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaCompaction_State.Descriptor instead.
 func (ReplicaCompaction_State) EnumDescriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{64, 0}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{62, 0}
 }
 
 type QueueSettings struct {
@@ -669,110 +669,6 @@ func (x *ListKeysResponse) GetNextPageToken() string {
 	return ""
 }
 
-type DismissWarningRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Code          string                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
-	Ignore        bool                   `protobuf:"varint,3,opt,name=ignore,proto3" json:"ignore,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DismissWarningRequest) Reset() {
-	*x = DismissWarningRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DismissWarningRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DismissWarningRequest) ProtoMessage() {}
-
-func (x *DismissWarningRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DismissWarningRequest.ProtoReflect.Descriptor instead.
-func (*DismissWarningRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *DismissWarningRequest) GetQueue() string {
-	if x != nil {
-		return x.Queue
-	}
-	return ""
-}
-
-func (x *DismissWarningRequest) GetCode() string {
-	if x != nil {
-		return x.Code
-	}
-	return ""
-}
-
-func (x *DismissWarningRequest) GetIgnore() bool {
-	if x != nil {
-		return x.Ignore
-	}
-	return false
-}
-
-type DismissWarningResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DismissWarningResponse) Reset() {
-	*x = DismissWarningResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DismissWarningResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DismissWarningResponse) ProtoMessage() {}
-
-func (x *DismissWarningResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DismissWarningResponse.ProtoReflect.Descriptor instead.
-func (*DismissWarningResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *DismissWarningResponse) GetQueue() *Queue {
-	if x != nil {
-		return x.Queue
-	}
-	return nil
-}
-
 type ReleaseKeyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -783,7 +679,7 @@ type ReleaseKeyRequest struct {
 
 func (x *ReleaseKeyRequest) Reset() {
 	*x = ReleaseKeyRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[7]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +691,7 @@ func (x *ReleaseKeyRequest) String() string {
 func (*ReleaseKeyRequest) ProtoMessage() {}
 
 func (x *ReleaseKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[7]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +704,7 @@ func (x *ReleaseKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseKeyRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseKeyRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{7}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReleaseKeyRequest) GetQueue() string {
@@ -833,7 +729,7 @@ type ReleaseKeyResponse struct {
 
 func (x *ReleaseKeyResponse) Reset() {
 	*x = ReleaseKeyResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[8]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +741,7 @@ func (x *ReleaseKeyResponse) String() string {
 func (*ReleaseKeyResponse) ProtoMessage() {}
 
 func (x *ReleaseKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[8]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +754,7 @@ func (x *ReleaseKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseKeyResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseKeyResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{8}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{6}
 }
 
 type Queue struct {
@@ -870,18 +766,17 @@ type Queue struct {
 	CreateTime        *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
 	Stats             *QueueStats            `protobuf:"bytes,6,opt,name=stats,proto3" json:"stats,omitempty"`
 	Pauses            []*QueuePause          `protobuf:"bytes,7,rep,name=pauses,proto3" json:"pauses,omitempty"`
-	Warnings          []*Warning             `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	IgnoredWarnings   []string               `protobuf:"bytes,9,rep,name=ignored_warnings,json=ignoredWarnings,proto3" json:"ignored_warnings,omitempty"`
 	DeadLetterSources []string               `protobuf:"bytes,15,rep,name=dead_letter_sources,json=deadLetterSources,proto3" json:"dead_letter_sources,omitempty"`
 	Sqs               *SqsQueue              `protobuf:"bytes,16,opt,name=sqs,proto3" json:"sqs,omitempty"`
 	ChosenSettings    []string               `protobuf:"bytes,17,rep,name=chosen_settings,json=chosenSettings,proto3" json:"chosen_settings,omitempty"`
+	Findings          []*Finding             `protobuf:"bytes,18,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[9]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +788,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[9]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +801,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{9}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Queue) GetName() string {
@@ -958,20 +853,6 @@ func (x *Queue) GetPauses() []*QueuePause {
 	return nil
 }
 
-func (x *Queue) GetWarnings() []*Warning {
-	if x != nil {
-		return x.Warnings
-	}
-	return nil
-}
-
-func (x *Queue) GetIgnoredWarnings() []string {
-	if x != nil {
-		return x.IgnoredWarnings
-	}
-	return nil
-}
-
 func (x *Queue) GetDeadLetterSources() []string {
 	if x != nil {
 		return x.DeadLetterSources
@@ -993,6 +874,13 @@ func (x *Queue) GetChosenSettings() []string {
 	return nil
 }
 
+func (x *Queue) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 type SqsQueue struct {
 	state                     protoimpl.MessageState `protogen:"open.v1"`
 	Url                       string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
@@ -1010,7 +898,7 @@ type SqsQueue struct {
 
 func (x *SqsQueue) Reset() {
 	*x = SqsQueue{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[10]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +910,7 @@ func (x *SqsQueue) String() string {
 func (*SqsQueue) ProtoMessage() {}
 
 func (x *SqsQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[10]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +923,7 @@ func (x *SqsQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SqsQueue.ProtoReflect.Descriptor instead.
 func (*SqsQueue) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{10}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SqsQueue) GetUrl() string {
@@ -1117,7 +1005,7 @@ type QueuePause struct {
 
 func (x *QueuePause) Reset() {
 	*x = QueuePause{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[11]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1017,7 @@ func (x *QueuePause) String() string {
 func (*QueuePause) ProtoMessage() {}
 
 func (x *QueuePause) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[11]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1030,7 @@ func (x *QueuePause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePause.ProtoReflect.Descriptor instead.
 func (*QueuePause) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{11}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *QueuePause) GetPart() isQueuePause_Part {
@@ -1248,7 +1136,7 @@ type QueueStats struct {
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[12]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1148,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[12]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1161,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{12}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *QueueStats) GetScheduled() uint64 {
@@ -1462,7 +1350,7 @@ type ReleaseStats struct {
 
 func (x *ReleaseStats) Reset() {
 	*x = ReleaseStats{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[13]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1362,7 @@ func (x *ReleaseStats) String() string {
 func (*ReleaseStats) ProtoMessage() {}
 
 func (x *ReleaseStats) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[13]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1375,7 @@ func (x *ReleaseStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseStats.ProtoReflect.Descriptor instead.
 func (*ReleaseStats) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{13}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReleaseStats) GetRelease() string {
@@ -1524,7 +1412,7 @@ type CacheStats struct {
 
 func (x *CacheStats) Reset() {
 	*x = CacheStats{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[14]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1536,7 +1424,7 @@ func (x *CacheStats) String() string {
 func (*CacheStats) ProtoMessage() {}
 
 func (x *CacheStats) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[14]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1549,7 +1437,7 @@ func (x *CacheStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheStats.ProtoReflect.Descriptor instead.
 func (*CacheStats) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{14}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CacheStats) GetHits() uint64 {
@@ -1610,13 +1498,14 @@ type Worker struct {
 	WaitingPolls  int32                  `protobuf:"varint,19,opt,name=waiting_polls,json=waitingPolls,proto3" json:"waiting_polls,omitempty"`
 	Release       string                 `protobuf:"bytes,20,opt,name=release,proto3" json:"release,omitempty"`
 	Retiring      bool                   `protobuf:"varint,21,opt,name=retiring,proto3" json:"retiring,omitempty"`
+	Withheld      bool                   `protobuf:"varint,30,opt,name=withheld,proto3" json:"withheld,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[15]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1517,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[15]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1530,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{15}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Worker) GetWorkerId() string {
@@ -1791,6 +1680,13 @@ func (x *Worker) GetRetiring() bool {
 	return false
 }
 
+func (x *Worker) GetWithheld() bool {
+	if x != nil {
+		return x.Withheld
+	}
+	return false
+}
+
 type GetStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	MaxQueues     int32                  `protobuf:"varint,1,opt,name=max_queues,json=maxQueues,proto3" json:"max_queues,omitempty"`
@@ -1802,7 +1698,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[16]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +1710,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[16]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +1723,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{16}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetStatusRequest) GetMaxQueues() int32 {
@@ -1859,13 +1755,16 @@ type GetStatusResponse struct {
 	Workers       []*Worker              `protobuf:"bytes,4,rep,name=workers,proto3" json:"workers,omitempty"`
 	WorkerCount   int32                  `protobuf:"varint,5,opt,name=worker_count,json=workerCount,proto3" json:"worker_count,omitempty"`
 	Totals        *QueueStats            `protobuf:"bytes,6,opt,name=totals,proto3" json:"totals,omitempty"`
+	Findings      []*Finding             `protobuf:"bytes,7,rep,name=findings,proto3" json:"findings,omitempty"`
+	ProblemCount  uint32                 `protobuf:"varint,8,opt,name=problem_count,json=problemCount,proto3" json:"problem_count,omitempty"`
+	NoticeCount   uint32                 `protobuf:"varint,9,opt,name=notice_count,json=noticeCount,proto3" json:"notice_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[17]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1776,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[17]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +1789,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{17}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetStatusResponse) GetBroker() *BrokerStatus {
@@ -1935,6 +1834,27 @@ func (x *GetStatusResponse) GetTotals() *QueueStats {
 	return nil
 }
 
+func (x *GetStatusResponse) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetProblemCount() uint32 {
+	if x != nil {
+		return x.ProblemCount
+	}
+	return 0
+}
+
+func (x *GetStatusResponse) GetNoticeCount() uint32 {
+	if x != nil {
+		return x.NoticeCount
+	}
+	return 0
+}
+
 type BrokerStatus struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Version            string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -1969,7 +1889,7 @@ type BrokerStatus struct {
 
 func (x *BrokerStatus) Reset() {
 	*x = BrokerStatus{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[18]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1981,7 +1901,7 @@ func (x *BrokerStatus) String() string {
 func (*BrokerStatus) ProtoMessage() {}
 
 func (x *BrokerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[18]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1994,7 +1914,7 @@ func (x *BrokerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokerStatus.ProtoReflect.Descriptor instead.
 func (*BrokerStatus) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{18}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BrokerStatus) GetVersion() string {
@@ -2189,7 +2109,7 @@ type GetQueueHistoryRequest struct {
 
 func (x *GetQueueHistoryRequest) Reset() {
 	*x = GetQueueHistoryRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[19]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2121,7 @@ func (x *GetQueueHistoryRequest) String() string {
 func (*GetQueueHistoryRequest) ProtoMessage() {}
 
 func (x *GetQueueHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[19]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2134,7 @@ func (x *GetQueueHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{19}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetQueueHistoryRequest) GetQueue() string {
@@ -2240,7 +2160,7 @@ type GetQueueHistoryResponse struct {
 
 func (x *GetQueueHistoryResponse) Reset() {
 	*x = GetQueueHistoryResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[20]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2172,7 @@ func (x *GetQueueHistoryResponse) String() string {
 func (*GetQueueHistoryResponse) ProtoMessage() {}
 
 func (x *GetQueueHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[20]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2185,7 @@ func (x *GetQueueHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{20}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetQueueHistoryResponse) GetPoints() []*QueuePoint {
@@ -2290,7 +2210,7 @@ type QueuePoint struct {
 
 func (x *QueuePoint) Reset() {
 	*x = QueuePoint{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[21]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2222,7 @@ func (x *QueuePoint) String() string {
 func (*QueuePoint) ProtoMessage() {}
 
 func (x *QueuePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[21]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2235,7 @@ func (x *QueuePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePoint.ProtoReflect.Descriptor instead.
 func (*QueuePoint) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{21}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueuePoint) GetNumber() uint64 {
@@ -2375,7 +2295,7 @@ type GetProtocolRequest struct {
 
 func (x *GetProtocolRequest) Reset() {
 	*x = GetProtocolRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[22]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2307,7 @@ func (x *GetProtocolRequest) String() string {
 func (*GetProtocolRequest) ProtoMessage() {}
 
 func (x *GetProtocolRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[22]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2320,7 @@ func (x *GetProtocolRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProtocolRequest.ProtoReflect.Descriptor instead.
 func (*GetProtocolRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{22}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{20}
 }
 
 type GetProtocolResponse struct {
@@ -2412,7 +2332,7 @@ type GetProtocolResponse struct {
 
 func (x *GetProtocolResponse) Reset() {
 	*x = GetProtocolResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[23]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2344,7 @@ func (x *GetProtocolResponse) String() string {
 func (*GetProtocolResponse) ProtoMessage() {}
 
 func (x *GetProtocolResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[23]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2357,7 @@ func (x *GetProtocolResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProtocolResponse.ProtoReflect.Descriptor instead.
 func (*GetProtocolResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{23}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetProtocolResponse) GetProtocol() uint32 {
@@ -2455,7 +2375,7 @@ type GetLimitsRequest struct {
 
 func (x *GetLimitsRequest) Reset() {
 	*x = GetLimitsRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[24]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2467,7 +2387,7 @@ func (x *GetLimitsRequest) String() string {
 func (*GetLimitsRequest) ProtoMessage() {}
 
 func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[24]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2480,7 +2400,7 @@ func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{24}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{22}
 }
 
 type GetLimitsResponse struct {
@@ -2492,7 +2412,7 @@ type GetLimitsResponse struct {
 
 func (x *GetLimitsResponse) Reset() {
 	*x = GetLimitsResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[25]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2424,7 @@ func (x *GetLimitsResponse) String() string {
 func (*GetLimitsResponse) ProtoMessage() {}
 
 func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[25]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2437,7 @@ func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{25}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetLimitsResponse) GetLimits() []*Limit {
@@ -2539,7 +2459,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[26]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2471,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[26]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2484,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{26}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Limit) GetOption() string {
@@ -2604,7 +2524,7 @@ type CreateQueueRequest struct {
 
 func (x *CreateQueueRequest) Reset() {
 	*x = CreateQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[27]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2536,7 @@ func (x *CreateQueueRequest) String() string {
 func (*CreateQueueRequest) ProtoMessage() {}
 
 func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[27]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2549,7 @@ func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueRequest.ProtoReflect.Descriptor instead.
 func (*CreateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{27}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateQueueRequest) GetQueue() *Queue {
@@ -2648,7 +2568,7 @@ type CreateQueueResponse struct {
 
 func (x *CreateQueueResponse) Reset() {
 	*x = CreateQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[28]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +2580,7 @@ func (x *CreateQueueResponse) String() string {
 func (*CreateQueueResponse) ProtoMessage() {}
 
 func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[28]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2593,7 @@ func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueResponse.ProtoReflect.Descriptor instead.
 func (*CreateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{28}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateQueueResponse) GetQueue() *Queue {
@@ -2693,7 +2613,7 @@ type GetQueueRequest struct {
 
 func (x *GetQueueRequest) Reset() {
 	*x = GetQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[29]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +2625,7 @@ func (x *GetQueueRequest) String() string {
 func (*GetQueueRequest) ProtoMessage() {}
 
 func (x *GetQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[29]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +2638,7 @@ func (x *GetQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{29}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetQueueRequest) GetName() string {
@@ -2745,7 +2665,7 @@ type GetQueueResponse struct {
 
 func (x *GetQueueResponse) Reset() {
 	*x = GetQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[30]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2757,7 +2677,7 @@ func (x *GetQueueResponse) String() string {
 func (*GetQueueResponse) ProtoMessage() {}
 
 func (x *GetQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[30]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2770,7 +2690,7 @@ func (x *GetQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{30}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetQueueResponse) GetQueue() *Queue {
@@ -2798,7 +2718,7 @@ type GroupStats struct {
 
 func (x *GroupStats) Reset() {
 	*x = GroupStats{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[31]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +2730,7 @@ func (x *GroupStats) String() string {
 func (*GroupStats) ProtoMessage() {}
 
 func (x *GroupStats) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[31]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +2743,7 @@ func (x *GroupStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStats.ProtoReflect.Descriptor instead.
 func (*GroupStats) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{31}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GroupStats) GetGroup() string {
@@ -2857,7 +2777,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[32]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2869,7 +2789,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[32]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2882,7 +2802,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{32}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListQueuesRequest) GetPageSize() int32 {
@@ -2909,7 +2829,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[33]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +2841,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[33]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +2854,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{33}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -2962,7 +2882,7 @@ type UpdateQueueRequest struct {
 
 func (x *UpdateQueueRequest) Reset() {
 	*x = UpdateQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[34]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +2894,7 @@ func (x *UpdateQueueRequest) String() string {
 func (*UpdateQueueRequest) ProtoMessage() {}
 
 func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[34]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +2907,7 @@ func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueRequest.ProtoReflect.Descriptor instead.
 func (*UpdateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{34}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UpdateQueueRequest) GetQueue() *Queue {
@@ -3020,7 +2940,7 @@ type UpdateQueueResponse struct {
 
 func (x *UpdateQueueResponse) Reset() {
 	*x = UpdateQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[35]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +2952,7 @@ func (x *UpdateQueueResponse) String() string {
 func (*UpdateQueueResponse) ProtoMessage() {}
 
 func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[35]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +2965,7 @@ func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueResponse.ProtoReflect.Descriptor instead.
 func (*UpdateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{35}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpdateQueueResponse) GetQueue() *Queue {
@@ -3071,7 +2991,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[36]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3083,7 +3003,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[36]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3016,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{36}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PauseQueueRequest) GetName() string {
@@ -3177,7 +3097,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[37]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3189,7 +3109,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[37]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3202,7 +3122,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{37}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{35}
 }
 
 type ResumeQueueRequest struct {
@@ -3220,7 +3140,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[38]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3232,7 +3152,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[38]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3245,7 +3165,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{38}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ResumeQueueRequest) GetName() string {
@@ -3319,7 +3239,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[39]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3251,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[39]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3264,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{39}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{37}
 }
 
 type DrainQueueRequest struct {
@@ -3356,7 +3276,7 @@ type DrainQueueRequest struct {
 
 func (x *DrainQueueRequest) Reset() {
 	*x = DrainQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[40]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3368,7 +3288,7 @@ func (x *DrainQueueRequest) String() string {
 func (*DrainQueueRequest) ProtoMessage() {}
 
 func (x *DrainQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[40]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3381,7 +3301,7 @@ func (x *DrainQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueueRequest.ProtoReflect.Descriptor instead.
 func (*DrainQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{40}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DrainQueueRequest) GetName() string {
@@ -3399,7 +3319,7 @@ type DrainQueueResponse struct {
 
 func (x *DrainQueueResponse) Reset() {
 	*x = DrainQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[41]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3411,7 +3331,7 @@ func (x *DrainQueueResponse) String() string {
 func (*DrainQueueResponse) ProtoMessage() {}
 
 func (x *DrainQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[41]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3424,7 +3344,7 @@ func (x *DrainQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueueResponse.ProtoReflect.Descriptor instead.
 func (*DrainQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{41}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{39}
 }
 
 type PurgeQueueRequest struct {
@@ -3436,7 +3356,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[42]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3368,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[42]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +3381,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{42}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PurgeQueueRequest) GetName() string {
@@ -3480,7 +3400,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[43]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3492,7 +3412,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[43]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3505,7 +3425,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{43}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -3525,7 +3445,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[44]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3457,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[44]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3470,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{44}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteQueueRequest) GetName() string {
@@ -3575,7 +3495,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[45]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3587,7 +3507,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[45]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3600,7 +3520,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{45}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{43}
 }
 
 type ListWorkersRequest struct {
@@ -3613,7 +3533,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[46]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3625,7 +3545,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[46]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3638,7 +3558,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{46}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListWorkersRequest) GetPageSize() int32 {
@@ -3665,7 +3585,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[47]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3597,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[47]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3610,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{47}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -3716,7 +3636,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[48]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3728,7 +3648,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[48]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3741,7 +3661,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{48}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DrainWorkerRequest) GetWorker() string {
@@ -3759,7 +3679,7 @@ type DrainWorkerResponse struct {
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[49]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3771,7 +3691,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[49]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3784,7 +3704,7 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{49}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{47}
 }
 
 type RedriveDeadTasksRequest struct {
@@ -3798,7 +3718,7 @@ type RedriveDeadTasksRequest struct {
 
 func (x *RedriveDeadTasksRequest) Reset() {
 	*x = RedriveDeadTasksRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[50]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3810,7 +3730,7 @@ func (x *RedriveDeadTasksRequest) String() string {
 func (*RedriveDeadTasksRequest) ProtoMessage() {}
 
 func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[50]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3823,7 +3743,7 @@ func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{50}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RedriveDeadTasksRequest) GetQueue() string {
@@ -3861,7 +3781,7 @@ type RedriveDeadTasksResponse struct {
 
 func (x *RedriveDeadTasksResponse) Reset() {
 	*x = RedriveDeadTasksResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[51]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +3793,7 @@ func (x *RedriveDeadTasksResponse) String() string {
 func (*RedriveDeadTasksResponse) ProtoMessage() {}
 
 func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[51]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +3806,7 @@ func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{51}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RedriveDeadTasksResponse) GetRedriven() uint64 {
@@ -3942,7 +3862,7 @@ type PurgeDeadTasksRequest struct {
 
 func (x *PurgeDeadTasksRequest) Reset() {
 	*x = PurgeDeadTasksRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[52]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3954,7 +3874,7 @@ func (x *PurgeDeadTasksRequest) String() string {
 func (*PurgeDeadTasksRequest) ProtoMessage() {}
 
 func (x *PurgeDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[52]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3967,7 +3887,7 @@ func (x *PurgeDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{52}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PurgeDeadTasksRequest) GetQueue() string {
@@ -4002,7 +3922,7 @@ type PurgeDeadTasksResponse struct {
 
 func (x *PurgeDeadTasksResponse) Reset() {
 	*x = PurgeDeadTasksResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[53]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +3934,7 @@ func (x *PurgeDeadTasksResponse) String() string {
 func (*PurgeDeadTasksResponse) ProtoMessage() {}
 
 func (x *PurgeDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[53]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +3947,7 @@ func (x *PurgeDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{53}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PurgeDeadTasksResponse) GetPurged() uint64 {
@@ -4065,13 +3985,14 @@ type Backup struct {
 	Path           string                 `protobuf:"bytes,10,opt,name=path,proto3" json:"path,omitempty"`
 	Broker         string                 `protobuf:"bytes,11,opt,name=broker,proto3" json:"broker,omitempty"`
 	Name           string                 `protobuf:"bytes,12,opt,name=name,proto3" json:"name,omitempty"`
+	Corrupt        bool                   `protobuf:"varint,13,opt,name=corrupt,proto3" json:"corrupt,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[54]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4083,7 +4004,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[54]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4096,7 +4017,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{54}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Backup) GetBackupId() uint32 {
@@ -4183,6 +4104,13 @@ func (x *Backup) GetName() string {
 	return ""
 }
 
+func (x *Backup) GetCorrupt() bool {
+	if x != nil {
+		return x.Corrupt
+	}
+	return false
+}
+
 type BackupProgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CopiedBytes   uint64                 `protobuf:"varint,1,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
@@ -4193,7 +4121,7 @@ type BackupProgress struct {
 
 func (x *BackupProgress) Reset() {
 	*x = BackupProgress{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[55]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4205,7 +4133,7 @@ func (x *BackupProgress) String() string {
 func (*BackupProgress) ProtoMessage() {}
 
 func (x *BackupProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[55]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4218,7 +4146,7 @@ func (x *BackupProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupProgress.ProtoReflect.Descriptor instead.
 func (*BackupProgress) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{55}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *BackupProgress) GetCopiedBytes() uint64 {
@@ -4248,7 +4176,7 @@ type CreateBackupRequest struct {
 
 func (x *CreateBackupRequest) Reset() {
 	*x = CreateBackupRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[56]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4260,7 +4188,7 @@ func (x *CreateBackupRequest) String() string {
 func (*CreateBackupRequest) ProtoMessage() {}
 
 func (x *CreateBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[56]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4273,7 +4201,7 @@ func (x *CreateBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBackupRequest.ProtoReflect.Descriptor instead.
 func (*CreateBackupRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{56}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CreateBackupRequest) GetFolder() string {
@@ -4323,7 +4251,7 @@ type CreateBackupResponse struct {
 
 func (x *CreateBackupResponse) Reset() {
 	*x = CreateBackupResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[57]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4335,7 +4263,7 @@ func (x *CreateBackupResponse) String() string {
 func (*CreateBackupResponse) ProtoMessage() {}
 
 func (x *CreateBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[57]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4348,7 +4276,7 @@ func (x *CreateBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBackupResponse.ProtoReflect.Descriptor instead.
 func (*CreateBackupResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{57}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CreateBackupResponse) GetProgress() *BackupProgress {
@@ -4391,7 +4319,7 @@ type ListBackupsRequest struct {
 
 func (x *ListBackupsRequest) Reset() {
 	*x = ListBackupsRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[58]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4403,7 +4331,7 @@ func (x *ListBackupsRequest) String() string {
 func (*ListBackupsRequest) ProtoMessage() {}
 
 func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[58]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4416,7 +4344,7 @@ func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
 func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{58}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListBackupsRequest) GetFolder() string {
@@ -4457,7 +4385,7 @@ type ListBackupsResponse struct {
 
 func (x *ListBackupsResponse) Reset() {
 	*x = ListBackupsResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[59]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4397,7 @@ func (x *ListBackupsResponse) String() string {
 func (*ListBackupsResponse) ProtoMessage() {}
 
 func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[59]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4410,7 @@ func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
 func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{59}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListBackupsResponse) GetBackups() []*Backup {
@@ -4511,7 +4439,7 @@ type VerifyBackupRequest struct {
 
 func (x *VerifyBackupRequest) Reset() {
 	*x = VerifyBackupRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[60]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4523,7 +4451,7 @@ func (x *VerifyBackupRequest) String() string {
 func (*VerifyBackupRequest) ProtoMessage() {}
 
 func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[60]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4536,7 +4464,7 @@ func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupRequest.ProtoReflect.Descriptor instead.
 func (*VerifyBackupRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{60}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *VerifyBackupRequest) GetFolder() string {
@@ -4576,7 +4504,7 @@ type VerifyBackupResponse struct {
 
 func (x *VerifyBackupResponse) Reset() {
 	*x = VerifyBackupResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[61]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4588,7 +4516,7 @@ func (x *VerifyBackupResponse) String() string {
 func (*VerifyBackupResponse) ProtoMessage() {}
 
 func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[61]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4601,7 +4529,7 @@ func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupResponse.ProtoReflect.Descriptor instead.
 func (*VerifyBackupResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{61}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *VerifyBackupResponse) GetBackup() *Backup {
@@ -4623,7 +4551,7 @@ type DeleteBackupRequest struct {
 
 func (x *DeleteBackupRequest) Reset() {
 	*x = DeleteBackupRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[62]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4563,7 @@ func (x *DeleteBackupRequest) String() string {
 func (*DeleteBackupRequest) ProtoMessage() {}
 
 func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[62]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4576,7 @@ func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteBackupRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{62}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeleteBackupRequest) GetFolder() string {
@@ -4687,7 +4615,7 @@ type DeleteBackupResponse struct {
 
 func (x *DeleteBackupResponse) Reset() {
 	*x = DeleteBackupResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[63]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4699,7 +4627,7 @@ func (x *DeleteBackupResponse) String() string {
 func (*DeleteBackupResponse) ProtoMessage() {}
 
 func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[63]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4712,7 +4640,7 @@ func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteBackupResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{63}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{61}
 }
 
 type ReplicaCompaction struct {
@@ -4729,7 +4657,7 @@ type ReplicaCompaction struct {
 
 func (x *ReplicaCompaction) Reset() {
 	*x = ReplicaCompaction{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[64]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4741,7 +4669,7 @@ func (x *ReplicaCompaction) String() string {
 func (*ReplicaCompaction) ProtoMessage() {}
 
 func (x *ReplicaCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[64]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4754,7 +4682,7 @@ func (x *ReplicaCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaCompaction.ProtoReflect.Descriptor instead.
 func (*ReplicaCompaction) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{64}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReplicaCompaction) GetBroker() string {
@@ -4811,7 +4739,7 @@ type PartitionCompaction struct {
 
 func (x *PartitionCompaction) Reset() {
 	*x = PartitionCompaction{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[65]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4823,7 +4751,7 @@ func (x *PartitionCompaction) String() string {
 func (*PartitionCompaction) ProtoMessage() {}
 
 func (x *PartitionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[65]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4836,7 +4764,7 @@ func (x *PartitionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCompaction.ProtoReflect.Descriptor instead.
 func (*PartitionCompaction) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{65}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PartitionCompaction) GetPartition() uint32 {
@@ -4876,7 +4804,7 @@ type CompactStorageRequest struct {
 
 func (x *CompactStorageRequest) Reset() {
 	*x = CompactStorageRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[66]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4888,7 +4816,7 @@ func (x *CompactStorageRequest) String() string {
 func (*CompactStorageRequest) ProtoMessage() {}
 
 func (x *CompactStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[66]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4901,7 +4829,7 @@ func (x *CompactStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactStorageRequest.ProtoReflect.Descriptor instead.
 func (*CompactStorageRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{66}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CompactStorageRequest) GetDeleteArchivedLogs() bool {
@@ -4921,7 +4849,7 @@ type CompactStorageResponse struct {
 
 func (x *CompactStorageResponse) Reset() {
 	*x = CompactStorageResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[67]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4933,7 +4861,7 @@ func (x *CompactStorageResponse) String() string {
 func (*CompactStorageResponse) ProtoMessage() {}
 
 func (x *CompactStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[67]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4946,7 +4874,7 @@ func (x *CompactStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactStorageResponse.ProtoReflect.Descriptor instead.
 func (*CompactStorageResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{67}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CompactStorageResponse) GetPartitions() []*PartitionCompaction {
@@ -4971,7 +4899,7 @@ type GetStorageStatusRequest struct {
 
 func (x *GetStorageStatusRequest) Reset() {
 	*x = GetStorageStatusRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[68]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4983,7 +4911,7 @@ func (x *GetStorageStatusRequest) String() string {
 func (*GetStorageStatusRequest) ProtoMessage() {}
 
 func (x *GetStorageStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[68]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4996,7 +4924,7 @@ func (x *GetStorageStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStorageStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStorageStatusRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{68}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{66}
 }
 
 type GetStorageStatusResponse struct {
@@ -5010,7 +4938,7 @@ type GetStorageStatusResponse struct {
 
 func (x *GetStorageStatusResponse) Reset() {
 	*x = GetStorageStatusResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[69]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5022,7 +4950,7 @@ func (x *GetStorageStatusResponse) String() string {
 func (*GetStorageStatusResponse) ProtoMessage() {}
 
 func (x *GetStorageStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[69]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5035,7 +4963,7 @@ func (x *GetStorageStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStorageStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStorageStatusResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{69}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GetStorageStatusResponse) GetPartitions() []*PartitionCompaction {
@@ -5063,7 +4991,7 @@ var File_penstock_goclient_v1_admin_service_proto protoreflect.FileDescriptor
 
 const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"(penstock/goclient/v1/admin_service.proto\x12\x14penstock.goclient.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a*penstock/goclient/v1/cluster_service.proto\x1a\x1fpenstock/goclient/v1/task.proto\"\x96\t\n" +
+	"(penstock/goclient/v1/admin_service.proto\x12\x14penstock.goclient.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a*penstock/goclient/v1/cluster_service.proto\x1a\"penstock/goclient/v1/finding.proto\x1a\x1fpenstock/goclient/v1/task.proto\"\x96\t\n" +
 	"\rQueueSettings\x12@\n" +
 	"\n" +
 	"durability\x18\x01 \x01(\x0e2 .penstock.goclient.v1.DurabilityR\n" +
@@ -5114,17 +5042,11 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\"m\n" +
 	"\x10ListKeysResponse\x121\n" +
 	"\x04keys\x18\x01 \x03(\v2\x1d.penstock.goclient.v1.HeldKeyR\x04keys\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"Y\n" +
-	"\x15DismissWarningRequest\x12\x14\n" +
-	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
-	"\x04code\x18\x02 \x01(\tR\x04code\x12\x16\n" +
-	"\x06ignore\x18\x03 \x01(\bR\x06ignore\"K\n" +
-	"\x16DismissWarningResponse\x121\n" +
-	"\x05queue\x18\x01 \x01(\v2\x1b.penstock.goclient.v1.QueueR\x05queue\";\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\";\n" +
 	"\x11ReleaseKeyRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\"\x14\n" +
-	"\x12ReleaseKeyResponse\"\xb0\x04\n" +
+	"\x12ReleaseKeyResponse\"\x91\x04\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12?\n" +
 	"\bsettings\x18\x02 \x01(\v2#.penstock.goclient.v1.QueueSettingsR\bsettings\x12\x16\n" +
@@ -5133,12 +5055,12 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\vcreate_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"createTime\x126\n" +
 	"\x05stats\x18\x06 \x01(\v2 .penstock.goclient.v1.QueueStatsR\x05stats\x128\n" +
-	"\x06pauses\x18\a \x03(\v2 .penstock.goclient.v1.QueuePauseR\x06pauses\x129\n" +
-	"\bwarnings\x18\b \x03(\v2\x1d.penstock.goclient.v1.WarningR\bwarnings\x12)\n" +
-	"\x10ignored_warnings\x18\t \x03(\tR\x0fignoredWarnings\x12.\n" +
+	"\x06pauses\x18\a \x03(\v2 .penstock.goclient.v1.QueuePauseR\x06pauses\x12.\n" +
 	"\x13dead_letter_sources\x18\x0f \x03(\tR\x11deadLetterSources\x120\n" +
 	"\x03sqs\x18\x10 \x01(\v2\x1e.penstock.goclient.v1.SqsQueueR\x03sqs\x12'\n" +
-	"\x0fchosen_settings\x18\x11 \x03(\tR\x0echosenSettings\"\xc9\x03\n" +
+	"\x0fchosen_settings\x18\x11 \x03(\tR\x0echosenSettings\x129\n" +
+	"\bfindings\x18\x12 \x03(\v2\x1d.penstock.goclient.v1.FindingR\bfindingsJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"\"\xc9\x03\n" +
 	"\bSqsQueue\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x12\n" +
 	"\x04fifo\x18\x02 \x01(\bR\x04fifo\x12H\n" +
@@ -5199,7 +5121,7 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\x05stale\x18\x02 \x01(\x04R\x05stale\x12\x16\n" +
 	"\x06joined\x18\x03 \x01(\x04R\x06joined\x12\x16\n" +
 	"\x06misses\x18\x04 \x01(\x04R\x06misses\x12$\n" +
-	"\rinvalidations\x18\x05 \x01(\x04R\rinvalidations\"\xf7\x05\n" +
+	"\rinvalidations\x18\x05 \x01(\x04R\rinvalidations\"\x93\x06\n" +
 	"\x06Worker\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5223,7 +5145,8 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\x04pull\x18\x12 \x01(\bR\x04pull\x12#\n" +
 	"\rwaiting_polls\x18\x13 \x01(\x05R\fwaitingPolls\x12\x18\n" +
 	"\arelease\x18\x14 \x01(\tR\arelease\x12\x1a\n" +
-	"\bretiring\x18\x15 \x01(\bR\bretiring\x1a9\n" +
+	"\bretiring\x18\x15 \x01(\bR\bretiring\x12\x1a\n" +
+	"\bwithheld\x18\x1e \x01(\bR\bwithheld\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x01\n" +
@@ -5232,7 +5155,7 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"max_queues\x18\x01 \x01(\x05R\tmaxQueues\x12\x1f\n" +
 	"\vmax_workers\x18\x02 \x01(\x05R\n" +
 	"maxWorkers\x122\n" +
-	"\amax_age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x06maxAge\"\xba\x02\n" +
+	"\amax_age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x06maxAge\"\xbd\x03\n" +
 	"\x11GetStatusResponse\x12:\n" +
 	"\x06broker\x18\x01 \x01(\v2\".penstock.goclient.v1.BrokerStatusR\x06broker\x123\n" +
 	"\x06queues\x18\x02 \x03(\v2\x1b.penstock.goclient.v1.QueueR\x06queues\x12\x1f\n" +
@@ -5240,7 +5163,10 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"queueCount\x126\n" +
 	"\aworkers\x18\x04 \x03(\v2\x1c.penstock.goclient.v1.WorkerR\aworkers\x12!\n" +
 	"\fworker_count\x18\x05 \x01(\x05R\vworkerCount\x128\n" +
-	"\x06totals\x18\x06 \x01(\v2 .penstock.goclient.v1.QueueStatsR\x06totals\"\xbf\b\n" +
+	"\x06totals\x18\x06 \x01(\v2 .penstock.goclient.v1.QueueStatsR\x06totals\x129\n" +
+	"\bfindings\x18\a \x03(\v2\x1d.penstock.goclient.v1.FindingR\bfindings\x12#\n" +
+	"\rproblem_count\x18\b \x01(\rR\fproblemCount\x12!\n" +
+	"\fnotice_count\x18\t \x01(\rR\vnoticeCount\"\xbf\b\n" +
 	"\fBrokerStatus\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x129\n" +
 	"\n" +
@@ -5384,7 +5310,7 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\x16PurgeDeadTasksResponse\x12\x16\n" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12\x1c\n" +
 	"\tremaining\x18\x02 \x01(\x04R\tremaining\x12\x1c\n" +
-	"\texhausted\x18\x03 \x01(\bR\texhausted\"\xfa\x02\n" +
+	"\texhausted\x18\x03 \x01(\bR\texhausted\"\x94\x03\n" +
 	"\x06Backup\x12\x1b\n" +
 	"\tbackup_id\x18\x01 \x01(\rR\bbackupId\x12;\n" +
 	"\vcreate_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -5400,7 +5326,8 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\x04path\x18\n" +
 	" \x01(\tR\x04path\x12\x16\n" +
 	"\x06broker\x18\v \x01(\tR\x06broker\x12\x12\n" +
-	"\x04name\x18\f \x01(\tR\x04name\"Q\n" +
+	"\x04name\x18\f \x01(\tR\x04name\x12\x18\n" +
+	"\acorrupt\x18\r \x01(\bR\acorrupt\"Q\n" +
 	"\x0eBackupProgress\x12!\n" +
 	"\fcopied_bytes\x18\x01 \x01(\x04R\vcopiedBytes\x12\x1c\n" +
 	"\tverifying\x18\x02 \x01(\bR\tverifying\"\xaf\x01\n" +
@@ -5491,7 +5418,7 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\rDeadKeyPolicy\x12\x1f\n" +
 	"\x1bDEAD_KEY_POLICY_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17DEAD_KEY_POLICY_RELEASE\x10\x01\x12\x19\n" +
-	"\x15DEAD_KEY_POLICY_BLOCK\x10\x022\x90\x15\n" +
+	"\x15DEAD_KEY_POLICY_BLOCK\x10\x022\xa3\x14\n" +
 	"\fAdminService\x12a\n" +
 	"\tGetStatus\x12&.penstock.goclient.v1.GetStatusRequest\x1a'.penstock.goclient.v1.GetStatusResponse\"\x03\x90\x02\x01\x12s\n" +
 	"\x0fGetQueueHistory\x12,.penstock.goclient.v1.GetQueueHistoryRequest\x1a-.penstock.goclient.v1.GetQueueHistoryResponse\"\x03\x90\x02\x01\x12a\n" +
@@ -5516,8 +5443,7 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\x0ePurgeDeadTasks\x12+.penstock.goclient.v1.PurgeDeadTasksRequest\x1a,.penstock.goclient.v1.PurgeDeadTasksResponse\x12^\n" +
 	"\bListKeys\x12%.penstock.goclient.v1.ListKeysRequest\x1a&.penstock.goclient.v1.ListKeysResponse\"\x03\x90\x02\x01\x12_\n" +
 	"\n" +
-	"ReleaseKey\x12'.penstock.goclient.v1.ReleaseKeyRequest\x1a(.penstock.goclient.v1.ReleaseKeyResponse\x12k\n" +
-	"\x0eDismissWarning\x12+.penstock.goclient.v1.DismissWarningRequest\x1a,.penstock.goclient.v1.DismissWarningResponse\x12g\n" +
+	"ReleaseKey\x12'.penstock.goclient.v1.ReleaseKeyRequest\x1a(.penstock.goclient.v1.ReleaseKeyResponse\x12g\n" +
 	"\fCreateBackup\x12).penstock.goclient.v1.CreateBackupRequest\x1a*.penstock.goclient.v1.CreateBackupResponse0\x01\x12g\n" +
 	"\vListBackups\x12(.penstock.goclient.v1.ListBackupsRequest\x1a).penstock.goclient.v1.ListBackupsResponse\"\x03\x90\x02\x01\x12j\n" +
 	"\fVerifyBackup\x12).penstock.goclient.v1.VerifyBackupRequest\x1a*.penstock.goclient.v1.VerifyBackupResponse\"\x03\x90\x02\x01\x12e\n" +
@@ -5539,7 +5465,7 @@ func file_penstock_goclient_v1_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_penstock_goclient_v1_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_penstock_goclient_v1_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_penstock_goclient_v1_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_penstock_goclient_v1_admin_service_proto_goTypes = []any{
 	(Durability)(0),                  // 0: penstock.goclient.v1.Durability
 	(OverflowPolicy)(0),              // 1: penstock.goclient.v1.OverflowPolicy
@@ -5550,214 +5476,210 @@ var file_penstock_goclient_v1_admin_service_proto_goTypes = []any{
 	(*HeldKey)(nil),                  // 6: penstock.goclient.v1.HeldKey
 	(*ListKeysRequest)(nil),          // 7: penstock.goclient.v1.ListKeysRequest
 	(*ListKeysResponse)(nil),         // 8: penstock.goclient.v1.ListKeysResponse
-	(*DismissWarningRequest)(nil),    // 9: penstock.goclient.v1.DismissWarningRequest
-	(*DismissWarningResponse)(nil),   // 10: penstock.goclient.v1.DismissWarningResponse
-	(*ReleaseKeyRequest)(nil),        // 11: penstock.goclient.v1.ReleaseKeyRequest
-	(*ReleaseKeyResponse)(nil),       // 12: penstock.goclient.v1.ReleaseKeyResponse
-	(*Queue)(nil),                    // 13: penstock.goclient.v1.Queue
-	(*SqsQueue)(nil),                 // 14: penstock.goclient.v1.SqsQueue
-	(*QueuePause)(nil),               // 15: penstock.goclient.v1.QueuePause
-	(*QueueStats)(nil),               // 16: penstock.goclient.v1.QueueStats
-	(*ReleaseStats)(nil),             // 17: penstock.goclient.v1.ReleaseStats
-	(*CacheStats)(nil),               // 18: penstock.goclient.v1.CacheStats
-	(*Worker)(nil),                   // 19: penstock.goclient.v1.Worker
-	(*GetStatusRequest)(nil),         // 20: penstock.goclient.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),        // 21: penstock.goclient.v1.GetStatusResponse
-	(*BrokerStatus)(nil),             // 22: penstock.goclient.v1.BrokerStatus
-	(*GetQueueHistoryRequest)(nil),   // 23: penstock.goclient.v1.GetQueueHistoryRequest
-	(*GetQueueHistoryResponse)(nil),  // 24: penstock.goclient.v1.GetQueueHistoryResponse
-	(*QueuePoint)(nil),               // 25: penstock.goclient.v1.QueuePoint
-	(*GetProtocolRequest)(nil),       // 26: penstock.goclient.v1.GetProtocolRequest
-	(*GetProtocolResponse)(nil),      // 27: penstock.goclient.v1.GetProtocolResponse
-	(*GetLimitsRequest)(nil),         // 28: penstock.goclient.v1.GetLimitsRequest
-	(*GetLimitsResponse)(nil),        // 29: penstock.goclient.v1.GetLimitsResponse
-	(*Limit)(nil),                    // 30: penstock.goclient.v1.Limit
-	(*CreateQueueRequest)(nil),       // 31: penstock.goclient.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),      // 32: penstock.goclient.v1.CreateQueueResponse
-	(*GetQueueRequest)(nil),          // 33: penstock.goclient.v1.GetQueueRequest
-	(*GetQueueResponse)(nil),         // 34: penstock.goclient.v1.GetQueueResponse
-	(*GroupStats)(nil),               // 35: penstock.goclient.v1.GroupStats
-	(*ListQueuesRequest)(nil),        // 36: penstock.goclient.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),       // 37: penstock.goclient.v1.ListQueuesResponse
-	(*UpdateQueueRequest)(nil),       // 38: penstock.goclient.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),      // 39: penstock.goclient.v1.UpdateQueueResponse
-	(*PauseQueueRequest)(nil),        // 40: penstock.goclient.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),       // 41: penstock.goclient.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),       // 42: penstock.goclient.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),      // 43: penstock.goclient.v1.ResumeQueueResponse
-	(*DrainQueueRequest)(nil),        // 44: penstock.goclient.v1.DrainQueueRequest
-	(*DrainQueueResponse)(nil),       // 45: penstock.goclient.v1.DrainQueueResponse
-	(*PurgeQueueRequest)(nil),        // 46: penstock.goclient.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),       // 47: penstock.goclient.v1.PurgeQueueResponse
-	(*DeleteQueueRequest)(nil),       // 48: penstock.goclient.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),      // 49: penstock.goclient.v1.DeleteQueueResponse
-	(*ListWorkersRequest)(nil),       // 50: penstock.goclient.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),      // 51: penstock.goclient.v1.ListWorkersResponse
-	(*DrainWorkerRequest)(nil),       // 52: penstock.goclient.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),      // 53: penstock.goclient.v1.DrainWorkerResponse
-	(*RedriveDeadTasksRequest)(nil),  // 54: penstock.goclient.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil), // 55: penstock.goclient.v1.RedriveDeadTasksResponse
-	(*PurgeDeadTasksRequest)(nil),    // 56: penstock.goclient.v1.PurgeDeadTasksRequest
-	(*PurgeDeadTasksResponse)(nil),   // 57: penstock.goclient.v1.PurgeDeadTasksResponse
-	(*Backup)(nil),                   // 58: penstock.goclient.v1.Backup
-	(*BackupProgress)(nil),           // 59: penstock.goclient.v1.BackupProgress
-	(*CreateBackupRequest)(nil),      // 60: penstock.goclient.v1.CreateBackupRequest
-	(*CreateBackupResponse)(nil),     // 61: penstock.goclient.v1.CreateBackupResponse
-	(*ListBackupsRequest)(nil),       // 62: penstock.goclient.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),      // 63: penstock.goclient.v1.ListBackupsResponse
-	(*VerifyBackupRequest)(nil),      // 64: penstock.goclient.v1.VerifyBackupRequest
-	(*VerifyBackupResponse)(nil),     // 65: penstock.goclient.v1.VerifyBackupResponse
-	(*DeleteBackupRequest)(nil),      // 66: penstock.goclient.v1.DeleteBackupRequest
-	(*DeleteBackupResponse)(nil),     // 67: penstock.goclient.v1.DeleteBackupResponse
-	(*ReplicaCompaction)(nil),        // 68: penstock.goclient.v1.ReplicaCompaction
-	(*PartitionCompaction)(nil),      // 69: penstock.goclient.v1.PartitionCompaction
-	(*CompactStorageRequest)(nil),    // 70: penstock.goclient.v1.CompactStorageRequest
-	(*CompactStorageResponse)(nil),   // 71: penstock.goclient.v1.CompactStorageResponse
-	(*GetStorageStatusRequest)(nil),  // 72: penstock.goclient.v1.GetStorageStatusRequest
-	(*GetStorageStatusResponse)(nil), // 73: penstock.goclient.v1.GetStorageStatusResponse
-	nil,                              // 74: penstock.goclient.v1.QueueSettings.GroupWeightsEntry
-	nil,                              // 75: penstock.goclient.v1.Worker.LabelsEntry
-	(*RetryPolicy)(nil),              // 76: penstock.goclient.v1.RetryPolicy
-	(*durationpb.Duration)(nil),      // 77: google.protobuf.Duration
-	(TaskState)(0),                   // 78: penstock.goclient.v1.TaskState
-	(*timestamppb.Timestamp)(nil),    // 79: google.protobuf.Timestamp
-	(*TimeEstimate)(nil),             // 80: penstock.goclient.v1.TimeEstimate
-	(*Warning)(nil),                  // 81: penstock.goclient.v1.Warning
-	(*Cluster)(nil),                  // 82: penstock.goclient.v1.Cluster
-	(*fieldmaskpb.FieldMask)(nil),    // 83: google.protobuf.FieldMask
+	(*ReleaseKeyRequest)(nil),        // 9: penstock.goclient.v1.ReleaseKeyRequest
+	(*ReleaseKeyResponse)(nil),       // 10: penstock.goclient.v1.ReleaseKeyResponse
+	(*Queue)(nil),                    // 11: penstock.goclient.v1.Queue
+	(*SqsQueue)(nil),                 // 12: penstock.goclient.v1.SqsQueue
+	(*QueuePause)(nil),               // 13: penstock.goclient.v1.QueuePause
+	(*QueueStats)(nil),               // 14: penstock.goclient.v1.QueueStats
+	(*ReleaseStats)(nil),             // 15: penstock.goclient.v1.ReleaseStats
+	(*CacheStats)(nil),               // 16: penstock.goclient.v1.CacheStats
+	(*Worker)(nil),                   // 17: penstock.goclient.v1.Worker
+	(*GetStatusRequest)(nil),         // 18: penstock.goclient.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),        // 19: penstock.goclient.v1.GetStatusResponse
+	(*BrokerStatus)(nil),             // 20: penstock.goclient.v1.BrokerStatus
+	(*GetQueueHistoryRequest)(nil),   // 21: penstock.goclient.v1.GetQueueHistoryRequest
+	(*GetQueueHistoryResponse)(nil),  // 22: penstock.goclient.v1.GetQueueHistoryResponse
+	(*QueuePoint)(nil),               // 23: penstock.goclient.v1.QueuePoint
+	(*GetProtocolRequest)(nil),       // 24: penstock.goclient.v1.GetProtocolRequest
+	(*GetProtocolResponse)(nil),      // 25: penstock.goclient.v1.GetProtocolResponse
+	(*GetLimitsRequest)(nil),         // 26: penstock.goclient.v1.GetLimitsRequest
+	(*GetLimitsResponse)(nil),        // 27: penstock.goclient.v1.GetLimitsResponse
+	(*Limit)(nil),                    // 28: penstock.goclient.v1.Limit
+	(*CreateQueueRequest)(nil),       // 29: penstock.goclient.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),      // 30: penstock.goclient.v1.CreateQueueResponse
+	(*GetQueueRequest)(nil),          // 31: penstock.goclient.v1.GetQueueRequest
+	(*GetQueueResponse)(nil),         // 32: penstock.goclient.v1.GetQueueResponse
+	(*GroupStats)(nil),               // 33: penstock.goclient.v1.GroupStats
+	(*ListQueuesRequest)(nil),        // 34: penstock.goclient.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),       // 35: penstock.goclient.v1.ListQueuesResponse
+	(*UpdateQueueRequest)(nil),       // 36: penstock.goclient.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),      // 37: penstock.goclient.v1.UpdateQueueResponse
+	(*PauseQueueRequest)(nil),        // 38: penstock.goclient.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),       // 39: penstock.goclient.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),       // 40: penstock.goclient.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),      // 41: penstock.goclient.v1.ResumeQueueResponse
+	(*DrainQueueRequest)(nil),        // 42: penstock.goclient.v1.DrainQueueRequest
+	(*DrainQueueResponse)(nil),       // 43: penstock.goclient.v1.DrainQueueResponse
+	(*PurgeQueueRequest)(nil),        // 44: penstock.goclient.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),       // 45: penstock.goclient.v1.PurgeQueueResponse
+	(*DeleteQueueRequest)(nil),       // 46: penstock.goclient.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),      // 47: penstock.goclient.v1.DeleteQueueResponse
+	(*ListWorkersRequest)(nil),       // 48: penstock.goclient.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),      // 49: penstock.goclient.v1.ListWorkersResponse
+	(*DrainWorkerRequest)(nil),       // 50: penstock.goclient.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),      // 51: penstock.goclient.v1.DrainWorkerResponse
+	(*RedriveDeadTasksRequest)(nil),  // 52: penstock.goclient.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil), // 53: penstock.goclient.v1.RedriveDeadTasksResponse
+	(*PurgeDeadTasksRequest)(nil),    // 54: penstock.goclient.v1.PurgeDeadTasksRequest
+	(*PurgeDeadTasksResponse)(nil),   // 55: penstock.goclient.v1.PurgeDeadTasksResponse
+	(*Backup)(nil),                   // 56: penstock.goclient.v1.Backup
+	(*BackupProgress)(nil),           // 57: penstock.goclient.v1.BackupProgress
+	(*CreateBackupRequest)(nil),      // 58: penstock.goclient.v1.CreateBackupRequest
+	(*CreateBackupResponse)(nil),     // 59: penstock.goclient.v1.CreateBackupResponse
+	(*ListBackupsRequest)(nil),       // 60: penstock.goclient.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),      // 61: penstock.goclient.v1.ListBackupsResponse
+	(*VerifyBackupRequest)(nil),      // 62: penstock.goclient.v1.VerifyBackupRequest
+	(*VerifyBackupResponse)(nil),     // 63: penstock.goclient.v1.VerifyBackupResponse
+	(*DeleteBackupRequest)(nil),      // 64: penstock.goclient.v1.DeleteBackupRequest
+	(*DeleteBackupResponse)(nil),     // 65: penstock.goclient.v1.DeleteBackupResponse
+	(*ReplicaCompaction)(nil),        // 66: penstock.goclient.v1.ReplicaCompaction
+	(*PartitionCompaction)(nil),      // 67: penstock.goclient.v1.PartitionCompaction
+	(*CompactStorageRequest)(nil),    // 68: penstock.goclient.v1.CompactStorageRequest
+	(*CompactStorageResponse)(nil),   // 69: penstock.goclient.v1.CompactStorageResponse
+	(*GetStorageStatusRequest)(nil),  // 70: penstock.goclient.v1.GetStorageStatusRequest
+	(*GetStorageStatusResponse)(nil), // 71: penstock.goclient.v1.GetStorageStatusResponse
+	nil,                              // 72: penstock.goclient.v1.QueueSettings.GroupWeightsEntry
+	nil,                              // 73: penstock.goclient.v1.Worker.LabelsEntry
+	(*RetryPolicy)(nil),              // 74: penstock.goclient.v1.RetryPolicy
+	(*durationpb.Duration)(nil),      // 75: google.protobuf.Duration
+	(TaskState)(0),                   // 76: penstock.goclient.v1.TaskState
+	(*timestamppb.Timestamp)(nil),    // 77: google.protobuf.Timestamp
+	(*TimeEstimate)(nil),             // 78: penstock.goclient.v1.TimeEstimate
+	(*Finding)(nil),                  // 79: penstock.goclient.v1.Finding
+	(*Cluster)(nil),                  // 80: penstock.goclient.v1.Cluster
+	(*fieldmaskpb.FieldMask)(nil),    // 81: google.protobuf.FieldMask
 }
 var file_penstock_goclient_v1_admin_service_proto_depIdxs = []int32{
 	0,   // 0: penstock.goclient.v1.QueueSettings.durability:type_name -> penstock.goclient.v1.Durability
-	76,  // 1: penstock.goclient.v1.QueueSettings.retry_policy:type_name -> penstock.goclient.v1.RetryPolicy
-	77,  // 2: penstock.goclient.v1.QueueSettings.result_retention:type_name -> google.protobuf.Duration
-	77,  // 3: penstock.goclient.v1.QueueSettings.dead_retention:type_name -> google.protobuf.Duration
-	77,  // 4: penstock.goclient.v1.QueueSettings.run_timeout:type_name -> google.protobuf.Duration
+	74,  // 1: penstock.goclient.v1.QueueSettings.retry_policy:type_name -> penstock.goclient.v1.RetryPolicy
+	75,  // 2: penstock.goclient.v1.QueueSettings.result_retention:type_name -> google.protobuf.Duration
+	75,  // 3: penstock.goclient.v1.QueueSettings.dead_retention:type_name -> google.protobuf.Duration
+	75,  // 4: penstock.goclient.v1.QueueSettings.run_timeout:type_name -> google.protobuf.Duration
 	2,   // 5: penstock.goclient.v1.QueueSettings.dead_key_policy:type_name -> penstock.goclient.v1.DeadKeyPolicy
-	74,  // 6: penstock.goclient.v1.QueueSettings.group_weights:type_name -> penstock.goclient.v1.QueueSettings.GroupWeightsEntry
+	72,  // 6: penstock.goclient.v1.QueueSettings.group_weights:type_name -> penstock.goclient.v1.QueueSettings.GroupWeightsEntry
 	1,   // 7: penstock.goclient.v1.QueueSettings.overflow_policy:type_name -> penstock.goclient.v1.OverflowPolicy
-	77,  // 8: penstock.goclient.v1.QueueSettings.cancelled_retention:type_name -> google.protobuf.Duration
-	77,  // 9: penstock.goclient.v1.QueueSettings.late_threshold:type_name -> google.protobuf.Duration
+	75,  // 8: penstock.goclient.v1.QueueSettings.cancelled_retention:type_name -> google.protobuf.Duration
+	75,  // 9: penstock.goclient.v1.QueueSettings.late_threshold:type_name -> google.protobuf.Duration
 	5,   // 10: penstock.goclient.v1.QueueSettings.events:type_name -> penstock.goclient.v1.EventSettings
-	77,  // 11: penstock.goclient.v1.QueueSettings.max_retention:type_name -> google.protobuf.Duration
-	78,  // 12: penstock.goclient.v1.EventSettings.states:type_name -> penstock.goclient.v1.TaskState
-	78,  // 13: penstock.goclient.v1.HeldKey.state:type_name -> penstock.goclient.v1.TaskState
-	79,  // 14: penstock.goclient.v1.HeldKey.run_time:type_name -> google.protobuf.Timestamp
-	80,  // 15: penstock.goclient.v1.HeldKey.drained_in:type_name -> penstock.goclient.v1.TimeEstimate
-	15,  // 16: penstock.goclient.v1.HeldKey.pause:type_name -> penstock.goclient.v1.QueuePause
+	75,  // 11: penstock.goclient.v1.QueueSettings.max_retention:type_name -> google.protobuf.Duration
+	76,  // 12: penstock.goclient.v1.EventSettings.states:type_name -> penstock.goclient.v1.TaskState
+	76,  // 13: penstock.goclient.v1.HeldKey.state:type_name -> penstock.goclient.v1.TaskState
+	77,  // 14: penstock.goclient.v1.HeldKey.run_time:type_name -> google.protobuf.Timestamp
+	78,  // 15: penstock.goclient.v1.HeldKey.drained_in:type_name -> penstock.goclient.v1.TimeEstimate
+	13,  // 16: penstock.goclient.v1.HeldKey.pause:type_name -> penstock.goclient.v1.QueuePause
 	6,   // 17: penstock.goclient.v1.ListKeysResponse.keys:type_name -> penstock.goclient.v1.HeldKey
-	13,  // 18: penstock.goclient.v1.DismissWarningResponse.queue:type_name -> penstock.goclient.v1.Queue
-	4,   // 19: penstock.goclient.v1.Queue.settings:type_name -> penstock.goclient.v1.QueueSettings
-	79,  // 20: penstock.goclient.v1.Queue.create_time:type_name -> google.protobuf.Timestamp
-	16,  // 21: penstock.goclient.v1.Queue.stats:type_name -> penstock.goclient.v1.QueueStats
-	15,  // 22: penstock.goclient.v1.Queue.pauses:type_name -> penstock.goclient.v1.QueuePause
-	81,  // 23: penstock.goclient.v1.Queue.warnings:type_name -> penstock.goclient.v1.Warning
-	14,  // 24: penstock.goclient.v1.Queue.sqs:type_name -> penstock.goclient.v1.SqsQueue
-	77,  // 25: penstock.goclient.v1.SqsQueue.visibility_timeout:type_name -> google.protobuf.Duration
-	77,  // 26: penstock.goclient.v1.SqsQueue.message_retention:type_name -> google.protobuf.Duration
-	77,  // 27: penstock.goclient.v1.SqsQueue.delay:type_name -> google.protobuf.Duration
-	77,  // 28: penstock.goclient.v1.SqsQueue.receive_wait:type_name -> google.protobuf.Duration
-	79,  // 29: penstock.goclient.v1.QueuePause.end_time:type_name -> google.protobuf.Timestamp
-	77,  // 30: penstock.goclient.v1.QueueStats.oldest_age:type_name -> google.protobuf.Duration
-	80,  // 31: penstock.goclient.v1.QueueStats.drained_in:type_name -> penstock.goclient.v1.TimeEstimate
-	18,  // 32: penstock.goclient.v1.QueueStats.cache:type_name -> penstock.goclient.v1.CacheStats
-	17,  // 33: penstock.goclient.v1.QueueStats.releases:type_name -> penstock.goclient.v1.ReleaseStats
-	79,  // 34: penstock.goclient.v1.Worker.connect_time:type_name -> google.protobuf.Timestamp
-	77,  // 35: penstock.goclient.v1.Worker.silence:type_name -> google.protobuf.Duration
-	77,  // 36: penstock.goclient.v1.Worker.oldest_run:type_name -> google.protobuf.Duration
-	75,  // 37: penstock.goclient.v1.Worker.labels:type_name -> penstock.goclient.v1.Worker.LabelsEntry
-	77,  // 38: penstock.goclient.v1.GetStatusRequest.max_age:type_name -> google.protobuf.Duration
-	22,  // 39: penstock.goclient.v1.GetStatusResponse.broker:type_name -> penstock.goclient.v1.BrokerStatus
-	13,  // 40: penstock.goclient.v1.GetStatusResponse.queues:type_name -> penstock.goclient.v1.Queue
-	19,  // 41: penstock.goclient.v1.GetStatusResponse.workers:type_name -> penstock.goclient.v1.Worker
-	16,  // 42: penstock.goclient.v1.GetStatusResponse.totals:type_name -> penstock.goclient.v1.QueueStats
-	79,  // 43: penstock.goclient.v1.BrokerStatus.start_time:type_name -> google.protobuf.Timestamp
-	77,  // 44: penstock.goclient.v1.BrokerStatus.cpu_time:type_name -> google.protobuf.Duration
-	77,  // 45: penstock.goclient.v1.BrokerStatus.commit_latency_p50:type_name -> google.protobuf.Duration
-	77,  // 46: penstock.goclient.v1.BrokerStatus.commit_latency_p99:type_name -> google.protobuf.Duration
-	77,  // 47: penstock.goclient.v1.BrokerStatus.uptime:type_name -> google.protobuf.Duration
-	79,  // 48: penstock.goclient.v1.BrokerStatus.time:type_name -> google.protobuf.Timestamp
-	82,  // 49: penstock.goclient.v1.BrokerStatus.cluster:type_name -> penstock.goclient.v1.Cluster
-	25,  // 50: penstock.goclient.v1.GetQueueHistoryResponse.points:type_name -> penstock.goclient.v1.QueuePoint
-	79,  // 51: penstock.goclient.v1.QueuePoint.time:type_name -> google.protobuf.Timestamp
-	30,  // 52: penstock.goclient.v1.GetLimitsResponse.limits:type_name -> penstock.goclient.v1.Limit
-	13,  // 53: penstock.goclient.v1.CreateQueueRequest.queue:type_name -> penstock.goclient.v1.Queue
-	13,  // 54: penstock.goclient.v1.CreateQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
-	13,  // 55: penstock.goclient.v1.GetQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
-	35,  // 56: penstock.goclient.v1.GetQueueResponse.groups:type_name -> penstock.goclient.v1.GroupStats
-	77,  // 57: penstock.goclient.v1.GroupStats.oldest_age:type_name -> google.protobuf.Duration
-	13,  // 58: penstock.goclient.v1.ListQueuesResponse.queues:type_name -> penstock.goclient.v1.Queue
-	13,  // 59: penstock.goclient.v1.UpdateQueueRequest.queue:type_name -> penstock.goclient.v1.Queue
-	83,  // 60: penstock.goclient.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	13,  // 61: penstock.goclient.v1.UpdateQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
-	77,  // 62: penstock.goclient.v1.PauseQueueRequest.duration:type_name -> google.protobuf.Duration
-	19,  // 63: penstock.goclient.v1.ListWorkersResponse.workers:type_name -> penstock.goclient.v1.Worker
-	79,  // 64: penstock.goclient.v1.Backup.create_time:type_name -> google.protobuf.Timestamp
-	79,  // 65: penstock.goclient.v1.Backup.commit_time:type_name -> google.protobuf.Timestamp
-	59,  // 66: penstock.goclient.v1.CreateBackupResponse.progress:type_name -> penstock.goclient.v1.BackupProgress
-	58,  // 67: penstock.goclient.v1.CreateBackupResponse.backup:type_name -> penstock.goclient.v1.Backup
-	58,  // 68: penstock.goclient.v1.CreateBackupResponse.parts:type_name -> penstock.goclient.v1.Backup
-	58,  // 69: penstock.goclient.v1.ListBackupsResponse.backups:type_name -> penstock.goclient.v1.Backup
-	58,  // 70: penstock.goclient.v1.VerifyBackupResponse.backup:type_name -> penstock.goclient.v1.Backup
+	4,   // 18: penstock.goclient.v1.Queue.settings:type_name -> penstock.goclient.v1.QueueSettings
+	77,  // 19: penstock.goclient.v1.Queue.create_time:type_name -> google.protobuf.Timestamp
+	14,  // 20: penstock.goclient.v1.Queue.stats:type_name -> penstock.goclient.v1.QueueStats
+	13,  // 21: penstock.goclient.v1.Queue.pauses:type_name -> penstock.goclient.v1.QueuePause
+	12,  // 22: penstock.goclient.v1.Queue.sqs:type_name -> penstock.goclient.v1.SqsQueue
+	79,  // 23: penstock.goclient.v1.Queue.findings:type_name -> penstock.goclient.v1.Finding
+	75,  // 24: penstock.goclient.v1.SqsQueue.visibility_timeout:type_name -> google.protobuf.Duration
+	75,  // 25: penstock.goclient.v1.SqsQueue.message_retention:type_name -> google.protobuf.Duration
+	75,  // 26: penstock.goclient.v1.SqsQueue.delay:type_name -> google.protobuf.Duration
+	75,  // 27: penstock.goclient.v1.SqsQueue.receive_wait:type_name -> google.protobuf.Duration
+	77,  // 28: penstock.goclient.v1.QueuePause.end_time:type_name -> google.protobuf.Timestamp
+	75,  // 29: penstock.goclient.v1.QueueStats.oldest_age:type_name -> google.protobuf.Duration
+	78,  // 30: penstock.goclient.v1.QueueStats.drained_in:type_name -> penstock.goclient.v1.TimeEstimate
+	16,  // 31: penstock.goclient.v1.QueueStats.cache:type_name -> penstock.goclient.v1.CacheStats
+	15,  // 32: penstock.goclient.v1.QueueStats.releases:type_name -> penstock.goclient.v1.ReleaseStats
+	77,  // 33: penstock.goclient.v1.Worker.connect_time:type_name -> google.protobuf.Timestamp
+	75,  // 34: penstock.goclient.v1.Worker.silence:type_name -> google.protobuf.Duration
+	75,  // 35: penstock.goclient.v1.Worker.oldest_run:type_name -> google.protobuf.Duration
+	73,  // 36: penstock.goclient.v1.Worker.labels:type_name -> penstock.goclient.v1.Worker.LabelsEntry
+	75,  // 37: penstock.goclient.v1.GetStatusRequest.max_age:type_name -> google.protobuf.Duration
+	20,  // 38: penstock.goclient.v1.GetStatusResponse.broker:type_name -> penstock.goclient.v1.BrokerStatus
+	11,  // 39: penstock.goclient.v1.GetStatusResponse.queues:type_name -> penstock.goclient.v1.Queue
+	17,  // 40: penstock.goclient.v1.GetStatusResponse.workers:type_name -> penstock.goclient.v1.Worker
+	14,  // 41: penstock.goclient.v1.GetStatusResponse.totals:type_name -> penstock.goclient.v1.QueueStats
+	79,  // 42: penstock.goclient.v1.GetStatusResponse.findings:type_name -> penstock.goclient.v1.Finding
+	77,  // 43: penstock.goclient.v1.BrokerStatus.start_time:type_name -> google.protobuf.Timestamp
+	75,  // 44: penstock.goclient.v1.BrokerStatus.cpu_time:type_name -> google.protobuf.Duration
+	75,  // 45: penstock.goclient.v1.BrokerStatus.commit_latency_p50:type_name -> google.protobuf.Duration
+	75,  // 46: penstock.goclient.v1.BrokerStatus.commit_latency_p99:type_name -> google.protobuf.Duration
+	75,  // 47: penstock.goclient.v1.BrokerStatus.uptime:type_name -> google.protobuf.Duration
+	77,  // 48: penstock.goclient.v1.BrokerStatus.time:type_name -> google.protobuf.Timestamp
+	80,  // 49: penstock.goclient.v1.BrokerStatus.cluster:type_name -> penstock.goclient.v1.Cluster
+	23,  // 50: penstock.goclient.v1.GetQueueHistoryResponse.points:type_name -> penstock.goclient.v1.QueuePoint
+	77,  // 51: penstock.goclient.v1.QueuePoint.time:type_name -> google.protobuf.Timestamp
+	28,  // 52: penstock.goclient.v1.GetLimitsResponse.limits:type_name -> penstock.goclient.v1.Limit
+	11,  // 53: penstock.goclient.v1.CreateQueueRequest.queue:type_name -> penstock.goclient.v1.Queue
+	11,  // 54: penstock.goclient.v1.CreateQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
+	11,  // 55: penstock.goclient.v1.GetQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
+	33,  // 56: penstock.goclient.v1.GetQueueResponse.groups:type_name -> penstock.goclient.v1.GroupStats
+	75,  // 57: penstock.goclient.v1.GroupStats.oldest_age:type_name -> google.protobuf.Duration
+	11,  // 58: penstock.goclient.v1.ListQueuesResponse.queues:type_name -> penstock.goclient.v1.Queue
+	11,  // 59: penstock.goclient.v1.UpdateQueueRequest.queue:type_name -> penstock.goclient.v1.Queue
+	81,  // 60: penstock.goclient.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	11,  // 61: penstock.goclient.v1.UpdateQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
+	75,  // 62: penstock.goclient.v1.PauseQueueRequest.duration:type_name -> google.protobuf.Duration
+	17,  // 63: penstock.goclient.v1.ListWorkersResponse.workers:type_name -> penstock.goclient.v1.Worker
+	77,  // 64: penstock.goclient.v1.Backup.create_time:type_name -> google.protobuf.Timestamp
+	77,  // 65: penstock.goclient.v1.Backup.commit_time:type_name -> google.protobuf.Timestamp
+	57,  // 66: penstock.goclient.v1.CreateBackupResponse.progress:type_name -> penstock.goclient.v1.BackupProgress
+	56,  // 67: penstock.goclient.v1.CreateBackupResponse.backup:type_name -> penstock.goclient.v1.Backup
+	56,  // 68: penstock.goclient.v1.CreateBackupResponse.parts:type_name -> penstock.goclient.v1.Backup
+	56,  // 69: penstock.goclient.v1.ListBackupsResponse.backups:type_name -> penstock.goclient.v1.Backup
+	56,  // 70: penstock.goclient.v1.VerifyBackupResponse.backup:type_name -> penstock.goclient.v1.Backup
 	3,   // 71: penstock.goclient.v1.ReplicaCompaction.state:type_name -> penstock.goclient.v1.ReplicaCompaction.State
-	79,  // 72: penstock.goclient.v1.ReplicaCompaction.finish_time:type_name -> google.protobuf.Timestamp
-	79,  // 73: penstock.goclient.v1.PartitionCompaction.request_time:type_name -> google.protobuf.Timestamp
-	68,  // 74: penstock.goclient.v1.PartitionCompaction.replicas:type_name -> penstock.goclient.v1.ReplicaCompaction
-	69,  // 75: penstock.goclient.v1.CompactStorageResponse.partitions:type_name -> penstock.goclient.v1.PartitionCompaction
-	69,  // 76: penstock.goclient.v1.GetStorageStatusResponse.partitions:type_name -> penstock.goclient.v1.PartitionCompaction
-	20,  // 77: penstock.goclient.v1.AdminService.GetStatus:input_type -> penstock.goclient.v1.GetStatusRequest
-	23,  // 78: penstock.goclient.v1.AdminService.GetQueueHistory:input_type -> penstock.goclient.v1.GetQueueHistoryRequest
-	28,  // 79: penstock.goclient.v1.AdminService.GetLimits:input_type -> penstock.goclient.v1.GetLimitsRequest
-	26,  // 80: penstock.goclient.v1.AdminService.GetProtocol:input_type -> penstock.goclient.v1.GetProtocolRequest
-	31,  // 81: penstock.goclient.v1.AdminService.CreateQueue:input_type -> penstock.goclient.v1.CreateQueueRequest
-	33,  // 82: penstock.goclient.v1.AdminService.GetQueue:input_type -> penstock.goclient.v1.GetQueueRequest
-	36,  // 83: penstock.goclient.v1.AdminService.ListQueues:input_type -> penstock.goclient.v1.ListQueuesRequest
-	38,  // 84: penstock.goclient.v1.AdminService.UpdateQueue:input_type -> penstock.goclient.v1.UpdateQueueRequest
-	40,  // 85: penstock.goclient.v1.AdminService.PauseQueue:input_type -> penstock.goclient.v1.PauseQueueRequest
-	42,  // 86: penstock.goclient.v1.AdminService.ResumeQueue:input_type -> penstock.goclient.v1.ResumeQueueRequest
-	44,  // 87: penstock.goclient.v1.AdminService.DrainQueue:input_type -> penstock.goclient.v1.DrainQueueRequest
-	46,  // 88: penstock.goclient.v1.AdminService.PurgeQueue:input_type -> penstock.goclient.v1.PurgeQueueRequest
-	48,  // 89: penstock.goclient.v1.AdminService.DeleteQueue:input_type -> penstock.goclient.v1.DeleteQueueRequest
-	50,  // 90: penstock.goclient.v1.AdminService.ListWorkers:input_type -> penstock.goclient.v1.ListWorkersRequest
-	52,  // 91: penstock.goclient.v1.AdminService.DrainWorker:input_type -> penstock.goclient.v1.DrainWorkerRequest
-	54,  // 92: penstock.goclient.v1.AdminService.RedriveDeadTasks:input_type -> penstock.goclient.v1.RedriveDeadTasksRequest
-	56,  // 93: penstock.goclient.v1.AdminService.PurgeDeadTasks:input_type -> penstock.goclient.v1.PurgeDeadTasksRequest
+	77,  // 72: penstock.goclient.v1.ReplicaCompaction.finish_time:type_name -> google.protobuf.Timestamp
+	77,  // 73: penstock.goclient.v1.PartitionCompaction.request_time:type_name -> google.protobuf.Timestamp
+	66,  // 74: penstock.goclient.v1.PartitionCompaction.replicas:type_name -> penstock.goclient.v1.ReplicaCompaction
+	67,  // 75: penstock.goclient.v1.CompactStorageResponse.partitions:type_name -> penstock.goclient.v1.PartitionCompaction
+	67,  // 76: penstock.goclient.v1.GetStorageStatusResponse.partitions:type_name -> penstock.goclient.v1.PartitionCompaction
+	18,  // 77: penstock.goclient.v1.AdminService.GetStatus:input_type -> penstock.goclient.v1.GetStatusRequest
+	21,  // 78: penstock.goclient.v1.AdminService.GetQueueHistory:input_type -> penstock.goclient.v1.GetQueueHistoryRequest
+	26,  // 79: penstock.goclient.v1.AdminService.GetLimits:input_type -> penstock.goclient.v1.GetLimitsRequest
+	24,  // 80: penstock.goclient.v1.AdminService.GetProtocol:input_type -> penstock.goclient.v1.GetProtocolRequest
+	29,  // 81: penstock.goclient.v1.AdminService.CreateQueue:input_type -> penstock.goclient.v1.CreateQueueRequest
+	31,  // 82: penstock.goclient.v1.AdminService.GetQueue:input_type -> penstock.goclient.v1.GetQueueRequest
+	34,  // 83: penstock.goclient.v1.AdminService.ListQueues:input_type -> penstock.goclient.v1.ListQueuesRequest
+	36,  // 84: penstock.goclient.v1.AdminService.UpdateQueue:input_type -> penstock.goclient.v1.UpdateQueueRequest
+	38,  // 85: penstock.goclient.v1.AdminService.PauseQueue:input_type -> penstock.goclient.v1.PauseQueueRequest
+	40,  // 86: penstock.goclient.v1.AdminService.ResumeQueue:input_type -> penstock.goclient.v1.ResumeQueueRequest
+	42,  // 87: penstock.goclient.v1.AdminService.DrainQueue:input_type -> penstock.goclient.v1.DrainQueueRequest
+	44,  // 88: penstock.goclient.v1.AdminService.PurgeQueue:input_type -> penstock.goclient.v1.PurgeQueueRequest
+	46,  // 89: penstock.goclient.v1.AdminService.DeleteQueue:input_type -> penstock.goclient.v1.DeleteQueueRequest
+	48,  // 90: penstock.goclient.v1.AdminService.ListWorkers:input_type -> penstock.goclient.v1.ListWorkersRequest
+	50,  // 91: penstock.goclient.v1.AdminService.DrainWorker:input_type -> penstock.goclient.v1.DrainWorkerRequest
+	52,  // 92: penstock.goclient.v1.AdminService.RedriveDeadTasks:input_type -> penstock.goclient.v1.RedriveDeadTasksRequest
+	54,  // 93: penstock.goclient.v1.AdminService.PurgeDeadTasks:input_type -> penstock.goclient.v1.PurgeDeadTasksRequest
 	7,   // 94: penstock.goclient.v1.AdminService.ListKeys:input_type -> penstock.goclient.v1.ListKeysRequest
-	11,  // 95: penstock.goclient.v1.AdminService.ReleaseKey:input_type -> penstock.goclient.v1.ReleaseKeyRequest
-	9,   // 96: penstock.goclient.v1.AdminService.DismissWarning:input_type -> penstock.goclient.v1.DismissWarningRequest
-	60,  // 97: penstock.goclient.v1.AdminService.CreateBackup:input_type -> penstock.goclient.v1.CreateBackupRequest
-	62,  // 98: penstock.goclient.v1.AdminService.ListBackups:input_type -> penstock.goclient.v1.ListBackupsRequest
-	64,  // 99: penstock.goclient.v1.AdminService.VerifyBackup:input_type -> penstock.goclient.v1.VerifyBackupRequest
-	66,  // 100: penstock.goclient.v1.AdminService.DeleteBackup:input_type -> penstock.goclient.v1.DeleteBackupRequest
-	70,  // 101: penstock.goclient.v1.AdminService.CompactStorage:input_type -> penstock.goclient.v1.CompactStorageRequest
-	72,  // 102: penstock.goclient.v1.AdminService.GetStorageStatus:input_type -> penstock.goclient.v1.GetStorageStatusRequest
-	21,  // 103: penstock.goclient.v1.AdminService.GetStatus:output_type -> penstock.goclient.v1.GetStatusResponse
-	24,  // 104: penstock.goclient.v1.AdminService.GetQueueHistory:output_type -> penstock.goclient.v1.GetQueueHistoryResponse
-	29,  // 105: penstock.goclient.v1.AdminService.GetLimits:output_type -> penstock.goclient.v1.GetLimitsResponse
-	27,  // 106: penstock.goclient.v1.AdminService.GetProtocol:output_type -> penstock.goclient.v1.GetProtocolResponse
-	32,  // 107: penstock.goclient.v1.AdminService.CreateQueue:output_type -> penstock.goclient.v1.CreateQueueResponse
-	34,  // 108: penstock.goclient.v1.AdminService.GetQueue:output_type -> penstock.goclient.v1.GetQueueResponse
-	37,  // 109: penstock.goclient.v1.AdminService.ListQueues:output_type -> penstock.goclient.v1.ListQueuesResponse
-	39,  // 110: penstock.goclient.v1.AdminService.UpdateQueue:output_type -> penstock.goclient.v1.UpdateQueueResponse
-	41,  // 111: penstock.goclient.v1.AdminService.PauseQueue:output_type -> penstock.goclient.v1.PauseQueueResponse
-	43,  // 112: penstock.goclient.v1.AdminService.ResumeQueue:output_type -> penstock.goclient.v1.ResumeQueueResponse
-	45,  // 113: penstock.goclient.v1.AdminService.DrainQueue:output_type -> penstock.goclient.v1.DrainQueueResponse
-	47,  // 114: penstock.goclient.v1.AdminService.PurgeQueue:output_type -> penstock.goclient.v1.PurgeQueueResponse
-	49,  // 115: penstock.goclient.v1.AdminService.DeleteQueue:output_type -> penstock.goclient.v1.DeleteQueueResponse
-	51,  // 116: penstock.goclient.v1.AdminService.ListWorkers:output_type -> penstock.goclient.v1.ListWorkersResponse
-	53,  // 117: penstock.goclient.v1.AdminService.DrainWorker:output_type -> penstock.goclient.v1.DrainWorkerResponse
-	55,  // 118: penstock.goclient.v1.AdminService.RedriveDeadTasks:output_type -> penstock.goclient.v1.RedriveDeadTasksResponse
-	57,  // 119: penstock.goclient.v1.AdminService.PurgeDeadTasks:output_type -> penstock.goclient.v1.PurgeDeadTasksResponse
-	8,   // 120: penstock.goclient.v1.AdminService.ListKeys:output_type -> penstock.goclient.v1.ListKeysResponse
-	12,  // 121: penstock.goclient.v1.AdminService.ReleaseKey:output_type -> penstock.goclient.v1.ReleaseKeyResponse
-	10,  // 122: penstock.goclient.v1.AdminService.DismissWarning:output_type -> penstock.goclient.v1.DismissWarningResponse
-	61,  // 123: penstock.goclient.v1.AdminService.CreateBackup:output_type -> penstock.goclient.v1.CreateBackupResponse
-	63,  // 124: penstock.goclient.v1.AdminService.ListBackups:output_type -> penstock.goclient.v1.ListBackupsResponse
-	65,  // 125: penstock.goclient.v1.AdminService.VerifyBackup:output_type -> penstock.goclient.v1.VerifyBackupResponse
-	67,  // 126: penstock.goclient.v1.AdminService.DeleteBackup:output_type -> penstock.goclient.v1.DeleteBackupResponse
-	71,  // 127: penstock.goclient.v1.AdminService.CompactStorage:output_type -> penstock.goclient.v1.CompactStorageResponse
-	73,  // 128: penstock.goclient.v1.AdminService.GetStorageStatus:output_type -> penstock.goclient.v1.GetStorageStatusResponse
-	103, // [103:129] is the sub-list for method output_type
-	77,  // [77:103] is the sub-list for method input_type
+	9,   // 95: penstock.goclient.v1.AdminService.ReleaseKey:input_type -> penstock.goclient.v1.ReleaseKeyRequest
+	58,  // 96: penstock.goclient.v1.AdminService.CreateBackup:input_type -> penstock.goclient.v1.CreateBackupRequest
+	60,  // 97: penstock.goclient.v1.AdminService.ListBackups:input_type -> penstock.goclient.v1.ListBackupsRequest
+	62,  // 98: penstock.goclient.v1.AdminService.VerifyBackup:input_type -> penstock.goclient.v1.VerifyBackupRequest
+	64,  // 99: penstock.goclient.v1.AdminService.DeleteBackup:input_type -> penstock.goclient.v1.DeleteBackupRequest
+	68,  // 100: penstock.goclient.v1.AdminService.CompactStorage:input_type -> penstock.goclient.v1.CompactStorageRequest
+	70,  // 101: penstock.goclient.v1.AdminService.GetStorageStatus:input_type -> penstock.goclient.v1.GetStorageStatusRequest
+	19,  // 102: penstock.goclient.v1.AdminService.GetStatus:output_type -> penstock.goclient.v1.GetStatusResponse
+	22,  // 103: penstock.goclient.v1.AdminService.GetQueueHistory:output_type -> penstock.goclient.v1.GetQueueHistoryResponse
+	27,  // 104: penstock.goclient.v1.AdminService.GetLimits:output_type -> penstock.goclient.v1.GetLimitsResponse
+	25,  // 105: penstock.goclient.v1.AdminService.GetProtocol:output_type -> penstock.goclient.v1.GetProtocolResponse
+	30,  // 106: penstock.goclient.v1.AdminService.CreateQueue:output_type -> penstock.goclient.v1.CreateQueueResponse
+	32,  // 107: penstock.goclient.v1.AdminService.GetQueue:output_type -> penstock.goclient.v1.GetQueueResponse
+	35,  // 108: penstock.goclient.v1.AdminService.ListQueues:output_type -> penstock.goclient.v1.ListQueuesResponse
+	37,  // 109: penstock.goclient.v1.AdminService.UpdateQueue:output_type -> penstock.goclient.v1.UpdateQueueResponse
+	39,  // 110: penstock.goclient.v1.AdminService.PauseQueue:output_type -> penstock.goclient.v1.PauseQueueResponse
+	41,  // 111: penstock.goclient.v1.AdminService.ResumeQueue:output_type -> penstock.goclient.v1.ResumeQueueResponse
+	43,  // 112: penstock.goclient.v1.AdminService.DrainQueue:output_type -> penstock.goclient.v1.DrainQueueResponse
+	45,  // 113: penstock.goclient.v1.AdminService.PurgeQueue:output_type -> penstock.goclient.v1.PurgeQueueResponse
+	47,  // 114: penstock.goclient.v1.AdminService.DeleteQueue:output_type -> penstock.goclient.v1.DeleteQueueResponse
+	49,  // 115: penstock.goclient.v1.AdminService.ListWorkers:output_type -> penstock.goclient.v1.ListWorkersResponse
+	51,  // 116: penstock.goclient.v1.AdminService.DrainWorker:output_type -> penstock.goclient.v1.DrainWorkerResponse
+	53,  // 117: penstock.goclient.v1.AdminService.RedriveDeadTasks:output_type -> penstock.goclient.v1.RedriveDeadTasksResponse
+	55,  // 118: penstock.goclient.v1.AdminService.PurgeDeadTasks:output_type -> penstock.goclient.v1.PurgeDeadTasksResponse
+	8,   // 119: penstock.goclient.v1.AdminService.ListKeys:output_type -> penstock.goclient.v1.ListKeysResponse
+	10,  // 120: penstock.goclient.v1.AdminService.ReleaseKey:output_type -> penstock.goclient.v1.ReleaseKeyResponse
+	59,  // 121: penstock.goclient.v1.AdminService.CreateBackup:output_type -> penstock.goclient.v1.CreateBackupResponse
+	61,  // 122: penstock.goclient.v1.AdminService.ListBackups:output_type -> penstock.goclient.v1.ListBackupsResponse
+	63,  // 123: penstock.goclient.v1.AdminService.VerifyBackup:output_type -> penstock.goclient.v1.VerifyBackupResponse
+	65,  // 124: penstock.goclient.v1.AdminService.DeleteBackup:output_type -> penstock.goclient.v1.DeleteBackupResponse
+	69,  // 125: penstock.goclient.v1.AdminService.CompactStorage:output_type -> penstock.goclient.v1.CompactStorageResponse
+	71,  // 126: penstock.goclient.v1.AdminService.GetStorageStatus:output_type -> penstock.goclient.v1.GetStorageStatusResponse
+	102, // [102:127] is the sub-list for method output_type
+	77,  // [77:102] is the sub-list for method input_type
 	77,  // [77:77] is the sub-list for extension type_name
 	77,  // [77:77] is the sub-list for extension extendee
 	0,   // [0:77] is the sub-list for field type_name
@@ -5769,34 +5691,35 @@ func file_penstock_goclient_v1_admin_service_proto_init() {
 		return
 	}
 	file_penstock_goclient_v1_cluster_service_proto_init()
+	file_penstock_goclient_v1_finding_proto_init()
 	file_penstock_goclient_v1_task_proto_init()
 	file_penstock_goclient_v1_admin_service_proto_msgTypes[0].OneofWrappers = []any{}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[11].OneofWrappers = []any{
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[9].OneofWrappers = []any{
 		(*QueuePause_Type)(nil),
 		(*QueuePause_Group)(nil),
 		(*QueuePause_Key)(nil),
 	}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[36].OneofWrappers = []any{
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[34].OneofWrappers = []any{
 		(*PauseQueueRequest_Type)(nil),
 		(*PauseQueueRequest_Group)(nil),
 		(*PauseQueueRequest_Key)(nil),
 	}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[38].OneofWrappers = []any{
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[36].OneofWrappers = []any{
 		(*ResumeQueueRequest_Type)(nil),
 		(*ResumeQueueRequest_Group)(nil),
 		(*ResumeQueueRequest_Key)(nil),
 	}
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[54].OneofWrappers = []any{}
 	file_penstock_goclient_v1_admin_service_proto_msgTypes[56].OneofWrappers = []any{}
 	file_penstock_goclient_v1_admin_service_proto_msgTypes[58].OneofWrappers = []any{}
 	file_penstock_goclient_v1_admin_service_proto_msgTypes[60].OneofWrappers = []any{}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[62].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_penstock_goclient_v1_admin_service_proto_rawDesc), len(file_penstock_goclient_v1_admin_service_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   72,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -264,6 +264,10 @@ type BulkJob struct {
 	Running                uint64                 `protobuf:"varint,15,opt,name=running,proto3" json:"running,omitempty"`
 	Superseded             uint64                 `protobuf:"varint,16,opt,name=superseded,proto3" json:"superseded,omitempty"`
 	Expired                uint64                 `protobuf:"varint,17,opt,name=expired,proto3" json:"expired,omitempty"`
+	NotDue                 *uint64                `protobuf:"varint,18,opt,name=not_due,json=notDue,proto3,oneof" json:"not_due,omitempty"`
+	AskedToStop            uint64                 `protobuf:"varint,19,opt,name=asked_to_stop,json=askedToStop,proto3" json:"asked_to_stop,omitempty"`
+	WithoutInput           uint64                 `protobuf:"varint,20,opt,name=without_input,json=withoutInput,proto3" json:"without_input,omitempty"`
+	MatchedStates          []*StateCount          `protobuf:"bytes,21,rep,name=matched_states,json=matchedStates,proto3" json:"matched_states,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
 }
@@ -417,6 +421,34 @@ func (x *BulkJob) GetExpired() uint64 {
 	return 0
 }
 
+func (x *BulkJob) GetNotDue() uint64 {
+	if x != nil && x.NotDue != nil {
+		return *x.NotDue
+	}
+	return 0
+}
+
+func (x *BulkJob) GetAskedToStop() uint64 {
+	if x != nil {
+		return x.AskedToStop
+	}
+	return 0
+}
+
+func (x *BulkJob) GetWithoutInput() uint64 {
+	if x != nil {
+		return x.WithoutInput
+	}
+	return 0
+}
+
+func (x *BulkJob) GetMatchedStates() []*StateCount {
+	if x != nil {
+		return x.MatchedStates
+	}
+	return nil
+}
+
 type StartBulkJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *BulkJobSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -519,6 +551,7 @@ type StartSelectedBulkJobRequest struct {
 	RequestId     string                 `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	TaskIds       []string               `protobuf:"bytes,3,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
 	DryRunJobId   string                 `protobuf:"bytes,4,opt,name=dry_run_job_id,json=dryRunJobId,proto3" json:"dry_run_job_id,omitempty"`
+	SeenTasks     []*SeenTask            `protobuf:"bytes,5,rep,name=seen_tasks,json=seenTasks,proto3" json:"seen_tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -579,6 +612,13 @@ func (x *StartSelectedBulkJobRequest) GetDryRunJobId() string {
 		return x.DryRunJobId
 	}
 	return ""
+}
+
+func (x *StartSelectedBulkJobRequest) GetSeenTasks() []*SeenTask {
+	if x != nil {
+		return x.SeenTasks
+	}
+	return nil
 }
 
 type StartSelectedBulkJobResponse struct {
@@ -885,7 +925,7 @@ var File_penstock_goclient_v1_bulk_service_proto protoreflect.FileDescriptor
 
 const file_penstock_goclient_v1_bulk_service_proto_rawDesc = "" +
 	"\n" +
-	"'penstock/goclient/v1/bulk_service.proto\x12\x14penstock.goclient.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fpenstock/goclient/v1/task.proto\"\xe5\x02\n" +
+	"'penstock/goclient/v1/bulk_service.proto\x12\x14penstock.goclient.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fpenstock/goclient/v1/task.proto\x1a'penstock/goclient/v1/task_service.proto\"\xe5\x02\n" +
 	"\vBulkJobSpec\x128\n" +
 	"\x06action\x18\x01 \x01(\x0e2 .penstock.goclient.v1.BulkActionR\x06action\x128\n" +
 	"\x06filter\x18\x02 \x01(\v2 .penstock.goclient.v1.TaskFilterR\x06filter\x12\x12\n" +
@@ -896,7 +936,7 @@ const file_penstock_goclient_v1_bulk_service_proto_rawDesc = "" +
 	"\x0ekeep_selection\x18\a \x01(\bR\rkeepSelection\x12!\n" +
 	"\ftarget_queue\x18\b \x01(\tR\vtargetQueue\x12*\n" +
 	"\x0etarget_release\x18\t \x01(\tH\x00R\rtargetRelease\x88\x01\x01B\x11\n" +
-	"\x0f_target_release\"\x8e\x05\n" +
+	"\x0f_target_release\"\xca\x06\n" +
 	"\aBulkJob\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x125\n" +
 	"\x04spec\x18\x02 \x01(\v2!.penstock.goclient.v1.BulkJobSpecR\x04spec\x128\n" +
@@ -918,19 +958,27 @@ const file_penstock_goclient_v1_bulk_service_proto_rawDesc = "" +
 	"\n" +
 	"superseded\x18\x10 \x01(\x04R\n" +
 	"superseded\x12\x18\n" +
-	"\aexpired\x18\x11 \x01(\x04R\aexpired\"k\n" +
+	"\aexpired\x18\x11 \x01(\x04R\aexpired\x12\x1c\n" +
+	"\anot_due\x18\x12 \x01(\x04H\x00R\x06notDue\x88\x01\x01\x12\"\n" +
+	"\rasked_to_stop\x18\x13 \x01(\x04R\vaskedToStop\x12#\n" +
+	"\rwithout_input\x18\x14 \x01(\x04R\fwithoutInput\x12G\n" +
+	"\x0ematched_states\x18\x15 \x03(\v2 .penstock.goclient.v1.StateCountR\rmatchedStatesB\n" +
+	"\n" +
+	"\b_not_due\"k\n" +
 	"\x13StartBulkJobRequest\x125\n" +
 	"\x04spec\x18\x01 \x01(\v2!.penstock.goclient.v1.BulkJobSpecR\x04spec\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\"G\n" +
 	"\x14StartBulkJobResponse\x12/\n" +
-	"\x03job\x18\x01 \x01(\v2\x1d.penstock.goclient.v1.BulkJobR\x03job\"\xb3\x01\n" +
+	"\x03job\x18\x01 \x01(\v2\x1d.penstock.goclient.v1.BulkJobR\x03job\"\xf2\x01\n" +
 	"\x1bStartSelectedBulkJobRequest\x125\n" +
 	"\x04spec\x18\x01 \x01(\v2!.penstock.goclient.v1.BulkJobSpecR\x04spec\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\tR\trequestId\x12\x19\n" +
 	"\btask_ids\x18\x03 \x03(\tR\ataskIds\x12#\n" +
-	"\x0edry_run_job_id\x18\x04 \x01(\tR\vdryRunJobId\"O\n" +
+	"\x0edry_run_job_id\x18\x04 \x01(\tR\vdryRunJobId\x12=\n" +
+	"\n" +
+	"seen_tasks\x18\x05 \x03(\v2\x1e.penstock.goclient.v1.SeenTaskR\tseenTasks\"O\n" +
 	"\x1cStartSelectedBulkJobResponse\x12/\n" +
 	"\x03job\x18\x01 \x01(\v2\x1d.penstock.goclient.v1.BulkJobR\x03job\"*\n" +
 	"\x11GetBulkJobRequest\x12\x15\n" +
@@ -1000,6 +1048,8 @@ var file_penstock_goclient_v1_bulk_service_proto_goTypes = []any{
 	(*TaskFilter)(nil),                   // 14: penstock.goclient.v1.TaskFilter
 	(*timestamppb.Timestamp)(nil),        // 15: google.protobuf.Timestamp
 	(*RelatedTasks)(nil),                 // 16: penstock.goclient.v1.RelatedTasks
+	(*StateCount)(nil),                   // 17: penstock.goclient.v1.StateCount
+	(*SeenTask)(nil),                     // 18: penstock.goclient.v1.SeenTask
 }
 var file_penstock_goclient_v1_bulk_service_proto_depIdxs = []int32{
 	0,  // 0: penstock.goclient.v1.BulkJobSpec.action:type_name -> penstock.goclient.v1.BulkAction
@@ -1009,28 +1059,30 @@ var file_penstock_goclient_v1_bulk_service_proto_depIdxs = []int32{
 	15, // 4: penstock.goclient.v1.BulkJob.create_time:type_name -> google.protobuf.Timestamp
 	15, // 5: penstock.goclient.v1.BulkJob.end_time:type_name -> google.protobuf.Timestamp
 	16, // 6: penstock.goclient.v1.BulkJob.related:type_name -> penstock.goclient.v1.RelatedTasks
-	2,  // 7: penstock.goclient.v1.StartBulkJobRequest.spec:type_name -> penstock.goclient.v1.BulkJobSpec
-	3,  // 8: penstock.goclient.v1.StartBulkJobResponse.job:type_name -> penstock.goclient.v1.BulkJob
-	2,  // 9: penstock.goclient.v1.StartSelectedBulkJobRequest.spec:type_name -> penstock.goclient.v1.BulkJobSpec
-	3,  // 10: penstock.goclient.v1.StartSelectedBulkJobResponse.job:type_name -> penstock.goclient.v1.BulkJob
-	3,  // 11: penstock.goclient.v1.GetBulkJobResponse.job:type_name -> penstock.goclient.v1.BulkJob
-	3,  // 12: penstock.goclient.v1.ListBulkJobsResponse.jobs:type_name -> penstock.goclient.v1.BulkJob
-	3,  // 13: penstock.goclient.v1.StopBulkJobResponse.job:type_name -> penstock.goclient.v1.BulkJob
-	4,  // 14: penstock.goclient.v1.BulkService.StartBulkJob:input_type -> penstock.goclient.v1.StartBulkJobRequest
-	6,  // 15: penstock.goclient.v1.BulkService.StartSelectedBulkJob:input_type -> penstock.goclient.v1.StartSelectedBulkJobRequest
-	8,  // 16: penstock.goclient.v1.BulkService.GetBulkJob:input_type -> penstock.goclient.v1.GetBulkJobRequest
-	10, // 17: penstock.goclient.v1.BulkService.ListBulkJobs:input_type -> penstock.goclient.v1.ListBulkJobsRequest
-	12, // 18: penstock.goclient.v1.BulkService.StopBulkJob:input_type -> penstock.goclient.v1.StopBulkJobRequest
-	5,  // 19: penstock.goclient.v1.BulkService.StartBulkJob:output_type -> penstock.goclient.v1.StartBulkJobResponse
-	7,  // 20: penstock.goclient.v1.BulkService.StartSelectedBulkJob:output_type -> penstock.goclient.v1.StartSelectedBulkJobResponse
-	9,  // 21: penstock.goclient.v1.BulkService.GetBulkJob:output_type -> penstock.goclient.v1.GetBulkJobResponse
-	11, // 22: penstock.goclient.v1.BulkService.ListBulkJobs:output_type -> penstock.goclient.v1.ListBulkJobsResponse
-	13, // 23: penstock.goclient.v1.BulkService.StopBulkJob:output_type -> penstock.goclient.v1.StopBulkJobResponse
-	19, // [19:24] is the sub-list for method output_type
-	14, // [14:19] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	17, // 7: penstock.goclient.v1.BulkJob.matched_states:type_name -> penstock.goclient.v1.StateCount
+	2,  // 8: penstock.goclient.v1.StartBulkJobRequest.spec:type_name -> penstock.goclient.v1.BulkJobSpec
+	3,  // 9: penstock.goclient.v1.StartBulkJobResponse.job:type_name -> penstock.goclient.v1.BulkJob
+	2,  // 10: penstock.goclient.v1.StartSelectedBulkJobRequest.spec:type_name -> penstock.goclient.v1.BulkJobSpec
+	18, // 11: penstock.goclient.v1.StartSelectedBulkJobRequest.seen_tasks:type_name -> penstock.goclient.v1.SeenTask
+	3,  // 12: penstock.goclient.v1.StartSelectedBulkJobResponse.job:type_name -> penstock.goclient.v1.BulkJob
+	3,  // 13: penstock.goclient.v1.GetBulkJobResponse.job:type_name -> penstock.goclient.v1.BulkJob
+	3,  // 14: penstock.goclient.v1.ListBulkJobsResponse.jobs:type_name -> penstock.goclient.v1.BulkJob
+	3,  // 15: penstock.goclient.v1.StopBulkJobResponse.job:type_name -> penstock.goclient.v1.BulkJob
+	4,  // 16: penstock.goclient.v1.BulkService.StartBulkJob:input_type -> penstock.goclient.v1.StartBulkJobRequest
+	6,  // 17: penstock.goclient.v1.BulkService.StartSelectedBulkJob:input_type -> penstock.goclient.v1.StartSelectedBulkJobRequest
+	8,  // 18: penstock.goclient.v1.BulkService.GetBulkJob:input_type -> penstock.goclient.v1.GetBulkJobRequest
+	10, // 19: penstock.goclient.v1.BulkService.ListBulkJobs:input_type -> penstock.goclient.v1.ListBulkJobsRequest
+	12, // 20: penstock.goclient.v1.BulkService.StopBulkJob:input_type -> penstock.goclient.v1.StopBulkJobRequest
+	5,  // 21: penstock.goclient.v1.BulkService.StartBulkJob:output_type -> penstock.goclient.v1.StartBulkJobResponse
+	7,  // 22: penstock.goclient.v1.BulkService.StartSelectedBulkJob:output_type -> penstock.goclient.v1.StartSelectedBulkJobResponse
+	9,  // 23: penstock.goclient.v1.BulkService.GetBulkJob:output_type -> penstock.goclient.v1.GetBulkJobResponse
+	11, // 24: penstock.goclient.v1.BulkService.ListBulkJobs:output_type -> penstock.goclient.v1.ListBulkJobsResponse
+	13, // 25: penstock.goclient.v1.BulkService.StopBulkJob:output_type -> penstock.goclient.v1.StopBulkJobResponse
+	21, // [21:26] is the sub-list for method output_type
+	16, // [16:21] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_penstock_goclient_v1_bulk_service_proto_init() }
@@ -1039,7 +1091,9 @@ func file_penstock_goclient_v1_bulk_service_proto_init() {
 		return
 	}
 	file_penstock_goclient_v1_task_proto_init()
+	file_penstock_goclient_v1_task_service_proto_init()
 	file_penstock_goclient_v1_bulk_service_proto_msgTypes[0].OneofWrappers = []any{}
+	file_penstock_goclient_v1_bulk_service_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

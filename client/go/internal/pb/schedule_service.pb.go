@@ -233,6 +233,82 @@ func (*ScheduleTimes_Cron) isScheduleTimes_When() {}
 
 func (*ScheduleTimes_Interval) isScheduleTimes_When() {}
 
+type ScheduleRun struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	TaskId         string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	TickTime       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=tick_time,json=tickTime,proto3" json:"tick_time,omitempty"`
+	State          TaskState              `protobuf:"varint,3,opt,name=state,proto3,enum=penstock.goclient.v1.TaskState" json:"state,omitempty"`
+	FailedAttempts uint32                 `protobuf:"varint,4,opt,name=failed_attempts,json=failedAttempts,proto3" json:"failed_attempts,omitempty"`
+	Error          string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ScheduleRun) Reset() {
+	*x = ScheduleRun{}
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleRun) ProtoMessage() {}
+
+func (x *ScheduleRun) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleRun.ProtoReflect.Descriptor instead.
+func (*ScheduleRun) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ScheduleRun) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *ScheduleRun) GetTickTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TickTime
+	}
+	return nil
+}
+
+func (x *ScheduleRun) GetState() TaskState {
+	if x != nil {
+		return x.State
+	}
+	return TaskState_TASK_STATE_UNSPECIFIED
+}
+
+func (x *ScheduleRun) GetFailedAttempts() uint32 {
+	if x != nil {
+		return x.FailedAttempts
+	}
+	return 0
+}
+
+func (x *ScheduleRun) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 type Schedule struct {
 	state         protoimpl.MessageState   `protogen:"open.v1"`
 	Name          string                   `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -255,13 +331,17 @@ type Schedule struct {
 	Error         string                   `protobuf:"bytes,29,opt,name=error,proto3" json:"error,omitempty"`
 	ErrorTime     *timestamppb.Timestamp   `protobuf:"bytes,30,opt,name=error_time,json=errorTime,proto3" json:"error_time,omitempty"`
 	Suspended     bool                     `protobuf:"varint,31,opt,name=suspended,proto3" json:"suspended,omitempty"`
+	Runs          []*ScheduleRun           `protobuf:"bytes,32,rep,name=runs,proto3" json:"runs,omitempty"`
+	FailedRuns    uint32                   `protobuf:"varint,33,opt,name=failed_runs,json=failedRuns,proto3" json:"failed_runs,omitempty"`
+	LastRunError  string                   `protobuf:"bytes,34,opt,name=last_run_error,json=lastRunError,proto3" json:"last_run_error,omitempty"`
+	DeclaredBy    string                   `protobuf:"bytes,35,opt,name=declared_by,json=declaredBy,proto3" json:"declared_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[1]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -273,7 +353,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[1]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -286,7 +366,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{1}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Schedule) GetName() string {
@@ -429,6 +509,34 @@ func (x *Schedule) GetSuspended() bool {
 	return false
 }
 
+func (x *Schedule) GetRuns() []*ScheduleRun {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *Schedule) GetFailedRuns() uint32 {
+	if x != nil {
+		return x.FailedRuns
+	}
+	return 0
+}
+
+func (x *Schedule) GetLastRunError() string {
+	if x != nil {
+		return x.LastRunError
+	}
+	return ""
+}
+
+func (x *Schedule) GetDeclaredBy() string {
+	if x != nil {
+		return x.DeclaredBy
+	}
+	return ""
+}
+
 type CreateScheduleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
@@ -438,7 +546,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[2]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -450,7 +558,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[2]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -463,7 +571,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{2}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CreateScheduleRequest) GetSchedule() *Schedule {
@@ -482,7 +590,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[3]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -494,7 +602,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[3]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -507,7 +615,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{3}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -533,7 +641,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[4]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +653,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[4]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +666,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{4}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -626,7 +734,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[5]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +746,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[5]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +759,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{5}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -670,7 +778,7 @@ type GetScheduleRequest struct {
 
 func (x *GetScheduleRequest) Reset() {
 	*x = GetScheduleRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[6]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -682,7 +790,7 @@ func (x *GetScheduleRequest) String() string {
 func (*GetScheduleRequest) ProtoMessage() {}
 
 func (x *GetScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[6]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -695,7 +803,7 @@ func (x *GetScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetScheduleRequest.ProtoReflect.Descriptor instead.
 func (*GetScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{6}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetScheduleRequest) GetName() string {
@@ -714,7 +822,7 @@ type GetScheduleResponse struct {
 
 func (x *GetScheduleResponse) Reset() {
 	*x = GetScheduleResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[7]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -726,7 +834,7 @@ func (x *GetScheduleResponse) String() string {
 func (*GetScheduleResponse) ProtoMessage() {}
 
 func (x *GetScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[7]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -739,7 +847,7 @@ func (x *GetScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetScheduleResponse.ProtoReflect.Descriptor instead.
 func (*GetScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{7}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetScheduleResponse) GetSchedule() *Schedule {
@@ -759,7 +867,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[8]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -771,7 +879,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[8]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -784,7 +892,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{8}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListSchedulesRequest) GetPageSize() int32 {
@@ -811,7 +919,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[9]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +931,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[9]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +944,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{9}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -862,7 +970,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[10]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +982,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[10]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +995,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{10}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -905,7 +1013,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[11]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +1025,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[11]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +1038,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{11}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{12}
 }
 
 type PauseScheduleRequest struct {
@@ -942,7 +1050,7 @@ type PauseScheduleRequest struct {
 
 func (x *PauseScheduleRequest) Reset() {
 	*x = PauseScheduleRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[12]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -954,7 +1062,7 @@ func (x *PauseScheduleRequest) String() string {
 func (*PauseScheduleRequest) ProtoMessage() {}
 
 func (x *PauseScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[12]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -967,7 +1075,7 @@ func (x *PauseScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseScheduleRequest.ProtoReflect.Descriptor instead.
 func (*PauseScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{12}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PauseScheduleRequest) GetName() string {
@@ -986,7 +1094,7 @@ type PauseScheduleResponse struct {
 
 func (x *PauseScheduleResponse) Reset() {
 	*x = PauseScheduleResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[13]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1106,7 @@ func (x *PauseScheduleResponse) String() string {
 func (*PauseScheduleResponse) ProtoMessage() {}
 
 func (x *PauseScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[13]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1119,7 @@ func (x *PauseScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseScheduleResponse.ProtoReflect.Descriptor instead.
 func (*PauseScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{13}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PauseScheduleResponse) GetSchedule() *Schedule {
@@ -1030,7 +1138,7 @@ type ResumeScheduleRequest struct {
 
 func (x *ResumeScheduleRequest) Reset() {
 	*x = ResumeScheduleRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[14]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1150,7 @@ func (x *ResumeScheduleRequest) String() string {
 func (*ResumeScheduleRequest) ProtoMessage() {}
 
 func (x *ResumeScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[14]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1163,7 @@ func (x *ResumeScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeScheduleRequest.ProtoReflect.Descriptor instead.
 func (*ResumeScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{14}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResumeScheduleRequest) GetName() string {
@@ -1074,7 +1182,7 @@ type ResumeScheduleResponse struct {
 
 func (x *ResumeScheduleResponse) Reset() {
 	*x = ResumeScheduleResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[15]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1194,7 @@ func (x *ResumeScheduleResponse) String() string {
 func (*ResumeScheduleResponse) ProtoMessage() {}
 
 func (x *ResumeScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[15]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1207,7 @@ func (x *ResumeScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeScheduleResponse.ProtoReflect.Descriptor instead.
 func (*ResumeScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{15}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResumeScheduleResponse) GetSchedule() *Schedule {
@@ -1112,13 +1220,14 @@ func (x *ResumeScheduleResponse) GetSchedule() *Schedule {
 type RunScheduleNowRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	RequestId     string                 `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunScheduleNowRequest) Reset() {
 	*x = RunScheduleNowRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[16]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1239,7 @@ func (x *RunScheduleNowRequest) String() string {
 func (*RunScheduleNowRequest) ProtoMessage() {}
 
 func (x *RunScheduleNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[16]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,12 +1252,19 @@ func (x *RunScheduleNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunScheduleNowRequest.ProtoReflect.Descriptor instead.
 func (*RunScheduleNowRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{16}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RunScheduleNowRequest) GetName() string {
 	if x != nil {
 		return x.Name
+	}
+	return ""
+}
+
+func (x *RunScheduleNowRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
 	}
 	return ""
 }
@@ -1162,7 +1278,7 @@ type RunScheduleNowResponse struct {
 
 func (x *RunScheduleNowResponse) Reset() {
 	*x = RunScheduleNowResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[17]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1290,7 @@ func (x *RunScheduleNowResponse) String() string {
 func (*RunScheduleNowResponse) ProtoMessage() {}
 
 func (x *RunScheduleNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[17]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1303,7 @@ func (x *RunScheduleNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunScheduleNowResponse.ProtoReflect.Descriptor instead.
 func (*RunScheduleNowResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{17}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RunScheduleNowResponse) GetTaskId() string {
@@ -1208,7 +1324,7 @@ type PreviewScheduleRequest struct {
 
 func (x *PreviewScheduleRequest) Reset() {
 	*x = PreviewScheduleRequest{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[18]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1336,7 @@ func (x *PreviewScheduleRequest) String() string {
 func (*PreviewScheduleRequest) ProtoMessage() {}
 
 func (x *PreviewScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[18]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1349,7 @@ func (x *PreviewScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewScheduleRequest.ProtoReflect.Descriptor instead.
 func (*PreviewScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{18}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PreviewScheduleRequest) GetTimes() *ScheduleTimes {
@@ -1266,7 +1382,7 @@ type PreviewScheduleResponse struct {
 
 func (x *PreviewScheduleResponse) Reset() {
 	*x = PreviewScheduleResponse{}
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[19]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1394,7 @@ func (x *PreviewScheduleResponse) String() string {
 func (*PreviewScheduleResponse) ProtoMessage() {}
 
 func (x *PreviewScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[19]
+	mi := &file_penstock_goclient_v1_schedule_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1407,7 @@ func (x *PreviewScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewScheduleResponse.ProtoReflect.Descriptor instead.
 func (*PreviewScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{19}
+	return file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PreviewScheduleResponse) GetTickTimes() []*timestamppb.Timestamp {
@@ -1313,7 +1429,13 @@ const file_penstock_goclient_v1_schedule_service_proto_rawDesc = "" +
 	"\n" +
 	"start_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aendTimeB\x06\n" +
-	"\x04when\"\xfe\x06\n" +
+	"\x04when\"\xd5\x01\n" +
+	"\vScheduleRun\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x127\n" +
+	"\ttick_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\btickTime\x125\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x1f.penstock.goclient.v1.TaskStateR\x05state\x12'\n" +
+	"\x0ffailed_attempts\x18\x04 \x01(\rR\x0efailedAttempts\x12\x14\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\"\x9d\b\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x05times\x18\x02 \x01(\v2#.penstock.goclient.v1.ScheduleTimesR\x05times\x122\n" +
@@ -1340,7 +1462,13 @@ const file_penstock_goclient_v1_schedule_service_proto_rawDesc = "" +
 	"\x05error\x18\x1d \x01(\tR\x05error\x129\n" +
 	"\n" +
 	"error_time\x18\x1e \x01(\v2\x1a.google.protobuf.TimestampR\terrorTime\x12\x1c\n" +
-	"\tsuspended\x18\x1f \x01(\bR\tsuspended\"S\n" +
+	"\tsuspended\x18\x1f \x01(\bR\tsuspended\x125\n" +
+	"\x04runs\x18  \x03(\v2!.penstock.goclient.v1.ScheduleRunR\x04runs\x12\x1f\n" +
+	"\vfailed_runs\x18! \x01(\rR\n" +
+	"failedRuns\x12$\n" +
+	"\x0elast_run_error\x18\" \x01(\tR\flastRunError\x12\x1f\n" +
+	"\vdeclared_by\x18# \x01(\tR\n" +
+	"declaredBy\"S\n" +
 	"\x15CreateScheduleRequest\x12:\n" +
 	"\bschedule\x18\x01 \x01(\v2\x1e.penstock.goclient.v1.ScheduleR\bschedule\"T\n" +
 	"\x16CreateScheduleResponse\x12:\n" +
@@ -1379,9 +1507,11 @@ const file_penstock_goclient_v1_schedule_service_proto_rawDesc = "" +
 	"\x15ResumeScheduleRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"T\n" +
 	"\x16ResumeScheduleResponse\x12:\n" +
-	"\bschedule\x18\x01 \x01(\v2\x1e.penstock.goclient.v1.ScheduleR\bschedule\"+\n" +
+	"\bschedule\x18\x01 \x01(\v2\x1e.penstock.goclient.v1.ScheduleR\bschedule\"J\n" +
 	"\x15RunScheduleNowRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"1\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\"1\n" +
 	"\x16RunScheduleNowResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\xa4\x01\n" +
 	"\x16PreviewScheduleRequest\x129\n" +
@@ -1427,88 +1557,93 @@ func file_penstock_goclient_v1_schedule_service_proto_rawDescGZIP() []byte {
 }
 
 var file_penstock_goclient_v1_schedule_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_penstock_goclient_v1_schedule_service_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_penstock_goclient_v1_schedule_service_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_penstock_goclient_v1_schedule_service_proto_goTypes = []any{
 	(CatchUp)(0),                    // 0: penstock.goclient.v1.CatchUp
 	(Overlap)(0),                    // 1: penstock.goclient.v1.Overlap
 	(*ScheduleTimes)(nil),           // 2: penstock.goclient.v1.ScheduleTimes
-	(*Schedule)(nil),                // 3: penstock.goclient.v1.Schedule
-	(*CreateScheduleRequest)(nil),   // 4: penstock.goclient.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),  // 5: penstock.goclient.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),   // 6: penstock.goclient.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),  // 7: penstock.goclient.v1.UpdateScheduleResponse
-	(*GetScheduleRequest)(nil),      // 8: penstock.goclient.v1.GetScheduleRequest
-	(*GetScheduleResponse)(nil),     // 9: penstock.goclient.v1.GetScheduleResponse
-	(*ListSchedulesRequest)(nil),    // 10: penstock.goclient.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),   // 11: penstock.goclient.v1.ListSchedulesResponse
-	(*DeleteScheduleRequest)(nil),   // 12: penstock.goclient.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),  // 13: penstock.goclient.v1.DeleteScheduleResponse
-	(*PauseScheduleRequest)(nil),    // 14: penstock.goclient.v1.PauseScheduleRequest
-	(*PauseScheduleResponse)(nil),   // 15: penstock.goclient.v1.PauseScheduleResponse
-	(*ResumeScheduleRequest)(nil),   // 16: penstock.goclient.v1.ResumeScheduleRequest
-	(*ResumeScheduleResponse)(nil),  // 17: penstock.goclient.v1.ResumeScheduleResponse
-	(*RunScheduleNowRequest)(nil),   // 18: penstock.goclient.v1.RunScheduleNowRequest
-	(*RunScheduleNowResponse)(nil),  // 19: penstock.goclient.v1.RunScheduleNowResponse
-	(*PreviewScheduleRequest)(nil),  // 20: penstock.goclient.v1.PreviewScheduleRequest
-	(*PreviewScheduleResponse)(nil), // 21: penstock.goclient.v1.PreviewScheduleResponse
-	(*durationpb.Duration)(nil),     // 22: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),   // 23: google.protobuf.Timestamp
-	(*TaskSpec)(nil),                // 24: penstock.goclient.v1.TaskSpec
-	(*fieldmaskpb.FieldMask)(nil),   // 25: google.protobuf.FieldMask
+	(*ScheduleRun)(nil),             // 3: penstock.goclient.v1.ScheduleRun
+	(*Schedule)(nil),                // 4: penstock.goclient.v1.Schedule
+	(*CreateScheduleRequest)(nil),   // 5: penstock.goclient.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),  // 6: penstock.goclient.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),   // 7: penstock.goclient.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),  // 8: penstock.goclient.v1.UpdateScheduleResponse
+	(*GetScheduleRequest)(nil),      // 9: penstock.goclient.v1.GetScheduleRequest
+	(*GetScheduleResponse)(nil),     // 10: penstock.goclient.v1.GetScheduleResponse
+	(*ListSchedulesRequest)(nil),    // 11: penstock.goclient.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),   // 12: penstock.goclient.v1.ListSchedulesResponse
+	(*DeleteScheduleRequest)(nil),   // 13: penstock.goclient.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),  // 14: penstock.goclient.v1.DeleteScheduleResponse
+	(*PauseScheduleRequest)(nil),    // 15: penstock.goclient.v1.PauseScheduleRequest
+	(*PauseScheduleResponse)(nil),   // 16: penstock.goclient.v1.PauseScheduleResponse
+	(*ResumeScheduleRequest)(nil),   // 17: penstock.goclient.v1.ResumeScheduleRequest
+	(*ResumeScheduleResponse)(nil),  // 18: penstock.goclient.v1.ResumeScheduleResponse
+	(*RunScheduleNowRequest)(nil),   // 19: penstock.goclient.v1.RunScheduleNowRequest
+	(*RunScheduleNowResponse)(nil),  // 20: penstock.goclient.v1.RunScheduleNowResponse
+	(*PreviewScheduleRequest)(nil),  // 21: penstock.goclient.v1.PreviewScheduleRequest
+	(*PreviewScheduleResponse)(nil), // 22: penstock.goclient.v1.PreviewScheduleResponse
+	(*durationpb.Duration)(nil),     // 23: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),   // 24: google.protobuf.Timestamp
+	(TaskState)(0),                  // 25: penstock.goclient.v1.TaskState
+	(*TaskSpec)(nil),                // 26: penstock.goclient.v1.TaskSpec
+	(*fieldmaskpb.FieldMask)(nil),   // 27: google.protobuf.FieldMask
 }
 var file_penstock_goclient_v1_schedule_service_proto_depIdxs = []int32{
-	22, // 0: penstock.goclient.v1.ScheduleTimes.interval:type_name -> google.protobuf.Duration
-	23, // 1: penstock.goclient.v1.ScheduleTimes.start_time:type_name -> google.protobuf.Timestamp
-	23, // 2: penstock.goclient.v1.ScheduleTimes.end_time:type_name -> google.protobuf.Timestamp
-	2,  // 3: penstock.goclient.v1.Schedule.times:type_name -> penstock.goclient.v1.ScheduleTimes
-	24, // 4: penstock.goclient.v1.Schedule.task:type_name -> penstock.goclient.v1.TaskSpec
-	22, // 5: penstock.goclient.v1.Schedule.start_within:type_name -> google.protobuf.Duration
-	0,  // 6: penstock.goclient.v1.Schedule.catch_up:type_name -> penstock.goclient.v1.CatchUp
-	1,  // 7: penstock.goclient.v1.Schedule.overlap:type_name -> penstock.goclient.v1.Overlap
-	23, // 8: penstock.goclient.v1.Schedule.create_time:type_name -> google.protobuf.Timestamp
-	23, // 9: penstock.goclient.v1.Schedule.update_time:type_name -> google.protobuf.Timestamp
-	23, // 10: penstock.goclient.v1.Schedule.next_times:type_name -> google.protobuf.Timestamp
-	23, // 11: penstock.goclient.v1.Schedule.last_tick_time:type_name -> google.protobuf.Timestamp
-	23, // 12: penstock.goclient.v1.Schedule.error_time:type_name -> google.protobuf.Timestamp
-	3,  // 13: penstock.goclient.v1.CreateScheduleRequest.schedule:type_name -> penstock.goclient.v1.Schedule
-	3,  // 14: penstock.goclient.v1.CreateScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
-	2,  // 15: penstock.goclient.v1.UpdateScheduleRequest.times:type_name -> penstock.goclient.v1.ScheduleTimes
-	24, // 16: penstock.goclient.v1.UpdateScheduleRequest.task:type_name -> penstock.goclient.v1.TaskSpec
-	22, // 17: penstock.goclient.v1.UpdateScheduleRequest.start_within:type_name -> google.protobuf.Duration
-	0,  // 18: penstock.goclient.v1.UpdateScheduleRequest.catch_up:type_name -> penstock.goclient.v1.CatchUp
-	1,  // 19: penstock.goclient.v1.UpdateScheduleRequest.overlap:type_name -> penstock.goclient.v1.Overlap
-	25, // 20: penstock.goclient.v1.UpdateScheduleRequest.update_mask:type_name -> google.protobuf.FieldMask
-	3,  // 21: penstock.goclient.v1.UpdateScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
-	3,  // 22: penstock.goclient.v1.GetScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
-	3,  // 23: penstock.goclient.v1.ListSchedulesResponse.schedules:type_name -> penstock.goclient.v1.Schedule
-	3,  // 24: penstock.goclient.v1.PauseScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
-	3,  // 25: penstock.goclient.v1.ResumeScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
-	2,  // 26: penstock.goclient.v1.PreviewScheduleRequest.times:type_name -> penstock.goclient.v1.ScheduleTimes
-	23, // 27: penstock.goclient.v1.PreviewScheduleRequest.after_time:type_name -> google.protobuf.Timestamp
-	23, // 28: penstock.goclient.v1.PreviewScheduleResponse.tick_times:type_name -> google.protobuf.Timestamp
-	4,  // 29: penstock.goclient.v1.ScheduleService.CreateSchedule:input_type -> penstock.goclient.v1.CreateScheduleRequest
-	6,  // 30: penstock.goclient.v1.ScheduleService.UpdateSchedule:input_type -> penstock.goclient.v1.UpdateScheduleRequest
-	8,  // 31: penstock.goclient.v1.ScheduleService.GetSchedule:input_type -> penstock.goclient.v1.GetScheduleRequest
-	10, // 32: penstock.goclient.v1.ScheduleService.ListSchedules:input_type -> penstock.goclient.v1.ListSchedulesRequest
-	12, // 33: penstock.goclient.v1.ScheduleService.DeleteSchedule:input_type -> penstock.goclient.v1.DeleteScheduleRequest
-	14, // 34: penstock.goclient.v1.ScheduleService.PauseSchedule:input_type -> penstock.goclient.v1.PauseScheduleRequest
-	16, // 35: penstock.goclient.v1.ScheduleService.ResumeSchedule:input_type -> penstock.goclient.v1.ResumeScheduleRequest
-	18, // 36: penstock.goclient.v1.ScheduleService.RunScheduleNow:input_type -> penstock.goclient.v1.RunScheduleNowRequest
-	20, // 37: penstock.goclient.v1.ScheduleService.PreviewSchedule:input_type -> penstock.goclient.v1.PreviewScheduleRequest
-	5,  // 38: penstock.goclient.v1.ScheduleService.CreateSchedule:output_type -> penstock.goclient.v1.CreateScheduleResponse
-	7,  // 39: penstock.goclient.v1.ScheduleService.UpdateSchedule:output_type -> penstock.goclient.v1.UpdateScheduleResponse
-	9,  // 40: penstock.goclient.v1.ScheduleService.GetSchedule:output_type -> penstock.goclient.v1.GetScheduleResponse
-	11, // 41: penstock.goclient.v1.ScheduleService.ListSchedules:output_type -> penstock.goclient.v1.ListSchedulesResponse
-	13, // 42: penstock.goclient.v1.ScheduleService.DeleteSchedule:output_type -> penstock.goclient.v1.DeleteScheduleResponse
-	15, // 43: penstock.goclient.v1.ScheduleService.PauseSchedule:output_type -> penstock.goclient.v1.PauseScheduleResponse
-	17, // 44: penstock.goclient.v1.ScheduleService.ResumeSchedule:output_type -> penstock.goclient.v1.ResumeScheduleResponse
-	19, // 45: penstock.goclient.v1.ScheduleService.RunScheduleNow:output_type -> penstock.goclient.v1.RunScheduleNowResponse
-	21, // 46: penstock.goclient.v1.ScheduleService.PreviewSchedule:output_type -> penstock.goclient.v1.PreviewScheduleResponse
-	38, // [38:47] is the sub-list for method output_type
-	29, // [29:38] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	23, // 0: penstock.goclient.v1.ScheduleTimes.interval:type_name -> google.protobuf.Duration
+	24, // 1: penstock.goclient.v1.ScheduleTimes.start_time:type_name -> google.protobuf.Timestamp
+	24, // 2: penstock.goclient.v1.ScheduleTimes.end_time:type_name -> google.protobuf.Timestamp
+	24, // 3: penstock.goclient.v1.ScheduleRun.tick_time:type_name -> google.protobuf.Timestamp
+	25, // 4: penstock.goclient.v1.ScheduleRun.state:type_name -> penstock.goclient.v1.TaskState
+	2,  // 5: penstock.goclient.v1.Schedule.times:type_name -> penstock.goclient.v1.ScheduleTimes
+	26, // 6: penstock.goclient.v1.Schedule.task:type_name -> penstock.goclient.v1.TaskSpec
+	23, // 7: penstock.goclient.v1.Schedule.start_within:type_name -> google.protobuf.Duration
+	0,  // 8: penstock.goclient.v1.Schedule.catch_up:type_name -> penstock.goclient.v1.CatchUp
+	1,  // 9: penstock.goclient.v1.Schedule.overlap:type_name -> penstock.goclient.v1.Overlap
+	24, // 10: penstock.goclient.v1.Schedule.create_time:type_name -> google.protobuf.Timestamp
+	24, // 11: penstock.goclient.v1.Schedule.update_time:type_name -> google.protobuf.Timestamp
+	24, // 12: penstock.goclient.v1.Schedule.next_times:type_name -> google.protobuf.Timestamp
+	24, // 13: penstock.goclient.v1.Schedule.last_tick_time:type_name -> google.protobuf.Timestamp
+	24, // 14: penstock.goclient.v1.Schedule.error_time:type_name -> google.protobuf.Timestamp
+	3,  // 15: penstock.goclient.v1.Schedule.runs:type_name -> penstock.goclient.v1.ScheduleRun
+	4,  // 16: penstock.goclient.v1.CreateScheduleRequest.schedule:type_name -> penstock.goclient.v1.Schedule
+	4,  // 17: penstock.goclient.v1.CreateScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
+	2,  // 18: penstock.goclient.v1.UpdateScheduleRequest.times:type_name -> penstock.goclient.v1.ScheduleTimes
+	26, // 19: penstock.goclient.v1.UpdateScheduleRequest.task:type_name -> penstock.goclient.v1.TaskSpec
+	23, // 20: penstock.goclient.v1.UpdateScheduleRequest.start_within:type_name -> google.protobuf.Duration
+	0,  // 21: penstock.goclient.v1.UpdateScheduleRequest.catch_up:type_name -> penstock.goclient.v1.CatchUp
+	1,  // 22: penstock.goclient.v1.UpdateScheduleRequest.overlap:type_name -> penstock.goclient.v1.Overlap
+	27, // 23: penstock.goclient.v1.UpdateScheduleRequest.update_mask:type_name -> google.protobuf.FieldMask
+	4,  // 24: penstock.goclient.v1.UpdateScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
+	4,  // 25: penstock.goclient.v1.GetScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
+	4,  // 26: penstock.goclient.v1.ListSchedulesResponse.schedules:type_name -> penstock.goclient.v1.Schedule
+	4,  // 27: penstock.goclient.v1.PauseScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
+	4,  // 28: penstock.goclient.v1.ResumeScheduleResponse.schedule:type_name -> penstock.goclient.v1.Schedule
+	2,  // 29: penstock.goclient.v1.PreviewScheduleRequest.times:type_name -> penstock.goclient.v1.ScheduleTimes
+	24, // 30: penstock.goclient.v1.PreviewScheduleRequest.after_time:type_name -> google.protobuf.Timestamp
+	24, // 31: penstock.goclient.v1.PreviewScheduleResponse.tick_times:type_name -> google.protobuf.Timestamp
+	5,  // 32: penstock.goclient.v1.ScheduleService.CreateSchedule:input_type -> penstock.goclient.v1.CreateScheduleRequest
+	7,  // 33: penstock.goclient.v1.ScheduleService.UpdateSchedule:input_type -> penstock.goclient.v1.UpdateScheduleRequest
+	9,  // 34: penstock.goclient.v1.ScheduleService.GetSchedule:input_type -> penstock.goclient.v1.GetScheduleRequest
+	11, // 35: penstock.goclient.v1.ScheduleService.ListSchedules:input_type -> penstock.goclient.v1.ListSchedulesRequest
+	13, // 36: penstock.goclient.v1.ScheduleService.DeleteSchedule:input_type -> penstock.goclient.v1.DeleteScheduleRequest
+	15, // 37: penstock.goclient.v1.ScheduleService.PauseSchedule:input_type -> penstock.goclient.v1.PauseScheduleRequest
+	17, // 38: penstock.goclient.v1.ScheduleService.ResumeSchedule:input_type -> penstock.goclient.v1.ResumeScheduleRequest
+	19, // 39: penstock.goclient.v1.ScheduleService.RunScheduleNow:input_type -> penstock.goclient.v1.RunScheduleNowRequest
+	21, // 40: penstock.goclient.v1.ScheduleService.PreviewSchedule:input_type -> penstock.goclient.v1.PreviewScheduleRequest
+	6,  // 41: penstock.goclient.v1.ScheduleService.CreateSchedule:output_type -> penstock.goclient.v1.CreateScheduleResponse
+	8,  // 42: penstock.goclient.v1.ScheduleService.UpdateSchedule:output_type -> penstock.goclient.v1.UpdateScheduleResponse
+	10, // 43: penstock.goclient.v1.ScheduleService.GetSchedule:output_type -> penstock.goclient.v1.GetScheduleResponse
+	12, // 44: penstock.goclient.v1.ScheduleService.ListSchedules:output_type -> penstock.goclient.v1.ListSchedulesResponse
+	14, // 45: penstock.goclient.v1.ScheduleService.DeleteSchedule:output_type -> penstock.goclient.v1.DeleteScheduleResponse
+	16, // 46: penstock.goclient.v1.ScheduleService.PauseSchedule:output_type -> penstock.goclient.v1.PauseScheduleResponse
+	18, // 47: penstock.goclient.v1.ScheduleService.ResumeSchedule:output_type -> penstock.goclient.v1.ResumeScheduleResponse
+	20, // 48: penstock.goclient.v1.ScheduleService.RunScheduleNow:output_type -> penstock.goclient.v1.RunScheduleNowResponse
+	22, // 49: penstock.goclient.v1.ScheduleService.PreviewSchedule:output_type -> penstock.goclient.v1.PreviewScheduleResponse
+	41, // [41:50] is the sub-list for method output_type
+	32, // [32:41] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_penstock_goclient_v1_schedule_service_proto_init() }
@@ -1521,14 +1656,14 @@ func file_penstock_goclient_v1_schedule_service_proto_init() {
 		(*ScheduleTimes_Cron)(nil),
 		(*ScheduleTimes_Interval)(nil),
 	}
-	file_penstock_goclient_v1_schedule_service_proto_msgTypes[4].OneofWrappers = []any{}
+	file_penstock_goclient_v1_schedule_service_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_penstock_goclient_v1_schedule_service_proto_rawDesc), len(file_penstock_goclient_v1_schedule_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

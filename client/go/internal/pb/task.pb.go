@@ -1555,6 +1555,7 @@ type TaskFilter struct {
 	DeadLetterSource string                 `protobuf:"bytes,20,opt,name=dead_letter_source,json=deadLetterSource,proto3" json:"dead_letter_source,omitempty"`
 	Release          string                 `protobuf:"bytes,21,opt,name=release,proto3" json:"release,omitempty"`
 	Stopped          bool                   `protobuf:"varint,22,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Worker           string                 `protobuf:"bytes,23,opt,name=worker,proto3" json:"worker,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1715,6 +1716,13 @@ func (x *TaskFilter) GetStopped() bool {
 	return false
 }
 
+func (x *TaskFilter) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
 type Progress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Percent       float64                `protobuf:"fixed64,1,opt,name=percent,proto3" json:"percent,omitempty"`
@@ -1851,31 +1859,29 @@ func (x *TaskError) GetBaseTypes() []string {
 	return nil
 }
 
-type Warning struct {
+type StepFailure struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Subject       string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
-	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	Time          *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	TaskId        string                 `protobuf:"bytes,2,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	Error         *TaskError             `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Warning) Reset() {
-	*x = Warning{}
+func (x *StepFailure) Reset() {
+	*x = StepFailure{}
 	mi := &file_penstock_goclient_v1_task_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Warning) String() string {
+func (x *StepFailure) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Warning) ProtoMessage() {}
+func (*StepFailure) ProtoMessage() {}
 
-func (x *Warning) ProtoReflect() protoreflect.Message {
+func (x *StepFailure) ProtoReflect() protoreflect.Message {
 	mi := &file_penstock_goclient_v1_task_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1887,42 +1893,28 @@ func (x *Warning) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Warning.ProtoReflect.Descriptor instead.
-func (*Warning) Descriptor() ([]byte, []int) {
+// Deprecated: Use StepFailure.ProtoReflect.Descriptor instead.
+func (*StepFailure) Descriptor() ([]byte, []int) {
 	return file_penstock_goclient_v1_task_proto_rawDescGZIP(), []int{14}
 }
 
-func (x *Warning) GetCode() string {
+func (x *StepFailure) GetStep() string {
 	if x != nil {
-		return x.Code
+		return x.Step
 	}
 	return ""
 }
 
-func (x *Warning) GetQueue() string {
+func (x *StepFailure) GetTaskId() string {
 	if x != nil {
-		return x.Queue
+		return x.TaskId
 	}
 	return ""
 }
 
-func (x *Warning) GetSubject() string {
+func (x *StepFailure) GetError() *TaskError {
 	if x != nil {
-		return x.Subject
-	}
-	return ""
-}
-
-func (x *Warning) GetMessage() string {
-	if x != nil {
-		return x.Message
-	}
-	return ""
-}
-
-func (x *Warning) GetTime() *timestamppb.Timestamp {
-	if x != nil {
-		return x.Time
+		return x.Error
 	}
 	return nil
 }
@@ -2122,6 +2114,8 @@ type Task struct {
 	Release           string                 `protobuf:"bytes,46,opt,name=release,proto3" json:"release,omitempty"`
 	Stop              *WorkflowStop          `protobuf:"bytes,47,opt,name=stop,proto3" json:"stop,omitempty"`
 	Files             []*TaskFile            `protobuf:"bytes,48,rep,name=files,proto3" json:"files,omitempty"`
+	Snoozed           bool                   `protobuf:"varint,60,opt,name=snoozed,proto3" json:"snoozed,omitempty"`
+	FailingStep       *StepFailure           `protobuf:"bytes,61,opt,name=failing_step,json=failingStep,proto3" json:"failing_step,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2443,6 +2437,20 @@ func (x *Task) GetFiles() []*TaskFile {
 	return nil
 }
 
+func (x *Task) GetSnoozed() bool {
+	if x != nil {
+		return x.Snoozed
+	}
+	return false
+}
+
+func (x *Task) GetFailingStep() *StepFailure {
+	if x != nil {
+		return x.FailingStep
+	}
+	return nil
+}
+
 type LogLine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Time          *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
@@ -2691,7 +2699,7 @@ const file_penstock_goclient_v1_task_proto_rawDesc = "" +
 	"\fTimeEstimate\x125\n" +
 	"\bexpected\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\bexpected\x12+\n" +
 	"\x03low\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03low\x12-\n" +
-	"\x04high\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x04high\"\xd5\x04\n" +
+	"\x04high\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x04high\"\xed\x04\n" +
 	"\n" +
 	"TaskFilter\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x127\n" +
@@ -2713,7 +2721,8 @@ const file_penstock_goclient_v1_task_proto_rawDesc = "" +
 	"unique_key\x18\x0f \x01(\tR\tuniqueKey\x12,\n" +
 	"\x12dead_letter_source\x18\x14 \x01(\tR\x10deadLetterSource\x12\x18\n" +
 	"\arelease\x18\x15 \x01(\tR\arelease\x12\x18\n" +
-	"\astopped\x18\x16 \x01(\bR\astopped\"\xae\x01\n" +
+	"\astopped\x18\x16 \x01(\bR\astopped\x12\x16\n" +
+	"\x06worker\x18\x17 \x01(\tR\x06worker\"\xae\x01\n" +
 	"\bProgress\x12\x18\n" +
 	"\apercent\x18\x01 \x01(\x01R\apercent\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12;\n" +
@@ -2725,13 +2734,11 @@ const file_penstock_goclient_v1_task_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x1d\n" +
 	"\n" +
-	"base_types\x18\x04 \x03(\tR\tbaseTypes\"\x97\x01\n" +
-	"\aWarning\x12\x12\n" +
-	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
-	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
-	"\asubject\x18\x03 \x01(\tR\asubject\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\x12.\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xa6\x01\n" +
+	"base_types\x18\x04 \x03(\tR\tbaseTypes\"q\n" +
+	"\vStepFailure\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x17\n" +
+	"\atask_id\x18\x02 \x01(\tR\x06taskId\x125\n" +
+	"\x05error\x18\x03 \x01(\v2\x1f.penstock.goclient.v1.TaskErrorR\x05error\"\xa6\x01\n" +
 	"\fWorkflowStop\x128\n" +
 	"\x06reason\x18\x01 \x01(\x0e2 .penstock.goclient.v1.StopReasonR\x06reason\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x18\n" +
@@ -2744,7 +2751,7 @@ const file_penstock_goclient_v1_task_proto_rawDesc = "" +
 	"start_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12>\n" +
 	"\aoutcome\x18\x05 \x01(\x0e2$.penstock.goclient.v1.AttemptOutcomeR\aoutcome\x125\n" +
-	"\x05error\x18\x06 \x01(\v2\x1f.penstock.goclient.v1.TaskErrorR\x05error\"\xef\r\n" +
+	"\x05error\x18\x06 \x01(\v2\x1f.penstock.goclient.v1.TaskErrorR\x05error\"\xcf\x0e\n" +
 	"\x04Task\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x125\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1f.penstock.goclient.v1.TaskStateR\x05state\x122\n" +
@@ -2796,7 +2803,9 @@ const file_penstock_goclient_v1_task_proto_rawDesc = "" +
 	"\rsuperseded_by\x18- \x01(\tR\fsupersededBy\x12\x18\n" +
 	"\arelease\x18. \x01(\tR\arelease\x126\n" +
 	"\x04stop\x18/ \x01(\v2\".penstock.goclient.v1.WorkflowStopR\x04stop\x124\n" +
-	"\x05files\x180 \x03(\v2\x1e.penstock.goclient.v1.TaskFileR\x05filesB\v\n" +
+	"\x05files\x180 \x03(\v2\x1e.penstock.goclient.v1.TaskFileR\x05files\x12\x18\n" +
+	"\asnoozed\x18< \x01(\bR\asnoozed\x12D\n" +
+	"\ffailing_step\x18= \x01(\v2!.penstock.goclient.v1.StepFailureR\vfailingStepB\v\n" +
 	"\t_priority\"g\n" +
 	"\aLogLine\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
@@ -2893,7 +2902,7 @@ var file_penstock_goclient_v1_task_proto_goTypes = []any{
 	(*TaskFilter)(nil),            // 19: penstock.goclient.v1.TaskFilter
 	(*Progress)(nil),              // 20: penstock.goclient.v1.Progress
 	(*TaskError)(nil),             // 21: penstock.goclient.v1.TaskError
-	(*Warning)(nil),               // 22: penstock.goclient.v1.Warning
+	(*StepFailure)(nil),           // 22: penstock.goclient.v1.StepFailure
 	(*WorkflowStop)(nil),          // 23: penstock.goclient.v1.WorkflowStop
 	(*Attempt)(nil),               // 24: penstock.goclient.v1.Attempt
 	(*Task)(nil),                  // 25: penstock.goclient.v1.Task
@@ -2948,7 +2957,7 @@ var file_penstock_goclient_v1_task_proto_depIdxs = []int32{
 	33, // 38: penstock.goclient.v1.TaskFilter.end_create_time:type_name -> google.protobuf.Timestamp
 	33, // 39: penstock.goclient.v1.Progress.update_time:type_name -> google.protobuf.Timestamp
 	32, // 40: penstock.goclient.v1.Progress.remaining:type_name -> google.protobuf.Duration
-	33, // 41: penstock.goclient.v1.Warning.time:type_name -> google.protobuf.Timestamp
+	21, // 41: penstock.goclient.v1.StepFailure.error:type_name -> penstock.goclient.v1.TaskError
 	6,  // 42: penstock.goclient.v1.WorkflowStop.reason:type_name -> penstock.goclient.v1.StopReason
 	33, // 43: penstock.goclient.v1.WorkflowStop.time:type_name -> google.protobuf.Timestamp
 	33, // 44: penstock.goclient.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
@@ -2970,12 +2979,13 @@ var file_penstock_goclient_v1_task_proto_depIdxs = []int32{
 	33, // 60: penstock.goclient.v1.Task.workflow_start_time:type_name -> google.protobuf.Timestamp
 	23, // 61: penstock.goclient.v1.Task.stop:type_name -> penstock.goclient.v1.WorkflowStop
 	13, // 62: penstock.goclient.v1.Task.files:type_name -> penstock.goclient.v1.TaskFile
-	33, // 63: penstock.goclient.v1.LogLine.time:type_name -> google.protobuf.Timestamp
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	22, // 63: penstock.goclient.v1.Task.failing_step:type_name -> penstock.goclient.v1.StepFailure
+	33, // 64: penstock.goclient.v1.LogLine.time:type_name -> google.protobuf.Timestamp
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_penstock_goclient_v1_task_proto_init() }

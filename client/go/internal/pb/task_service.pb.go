@@ -197,7 +197,7 @@ func (x WaitReason_Code) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WaitReason_Code.Descriptor instead.
 func (WaitReason_Code) EnumDescriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{47, 0}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{48, 0}
 }
 
 type EnqueueRequest struct {
@@ -2062,6 +2062,74 @@ func (x *ListTaskLogLinesResponse) GetTruncated() bool {
 	return false
 }
 
+type SeenTask struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	Revision      uint32                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	EndTime       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
+	Attempt       *int32                 `protobuf:"varint,4,opt,name=attempt,proto3,oneof" json:"attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeenTask) Reset() {
+	*x = SeenTask{}
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeenTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeenTask) ProtoMessage() {}
+
+func (x *SeenTask) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeenTask.ProtoReflect.Descriptor instead.
+func (*SeenTask) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *SeenTask) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *SeenTask) GetRevision() uint32 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *SeenTask) GetEndTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndTime
+	}
+	return nil
+}
+
+func (x *SeenTask) GetAttempt() int32 {
+	if x != nil && x.Attempt != nil {
+		return *x.Attempt
+	}
+	return 0
+}
+
 type CancelTaskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
@@ -2072,13 +2140,14 @@ type CancelTaskRequest struct {
 	Type          string                 `protobuf:"bytes,6,opt,name=type,proto3" json:"type,omitempty"`
 	Group         *string                `protobuf:"bytes,7,opt,name=group,proto3,oneof" json:"group,omitempty"`
 	Force         bool                   `protobuf:"varint,8,opt,name=force,proto3" json:"force,omitempty"`
+	Seen          *SeenTask              `protobuf:"bytes,9,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelTaskRequest) Reset() {
 	*x = CancelTaskRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[30]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2159,7 @@ func (x *CancelTaskRequest) String() string {
 func (*CancelTaskRequest) ProtoMessage() {}
 
 func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[30]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2172,7 @@ func (x *CancelTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelTaskRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{30}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelTaskRequest) GetTaskId() string {
@@ -2162,6 +2231,13 @@ func (x *CancelTaskRequest) GetForce() bool {
 	return false
 }
 
+func (x *CancelTaskRequest) GetSeen() *SeenTask {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
 type CancelTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         TaskState              `protobuf:"varint,1,opt,name=state,proto3,enum=penstock.goclient.v1.TaskState" json:"state,omitempty"`
@@ -2173,7 +2249,7 @@ type CancelTaskResponse struct {
 
 func (x *CancelTaskResponse) Reset() {
 	*x = CancelTaskResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[31]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2261,7 @@ func (x *CancelTaskResponse) String() string {
 func (*CancelTaskResponse) ProtoMessage() {}
 
 func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[31]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2274,7 @@ func (x *CancelTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelTaskResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{31}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CancelTaskResponse) GetState() TaskState {
@@ -2226,13 +2302,14 @@ type RetryTaskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	Seen          *SeenTask              `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryTaskRequest) Reset() {
 	*x = RetryTaskRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[32]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2321,7 @@ func (x *RetryTaskRequest) String() string {
 func (*RetryTaskRequest) ProtoMessage() {}
 
 func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[32]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2334,7 @@ func (x *RetryTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskRequest.ProtoReflect.Descriptor instead.
 func (*RetryTaskRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{32}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RetryTaskRequest) GetTaskId() string {
@@ -2274,6 +2351,13 @@ func (x *RetryTaskRequest) GetForce() bool {
 	return false
 }
 
+func (x *RetryTaskRequest) GetSeen() *SeenTask {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
 type RetryTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RunTime       *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
@@ -2284,7 +2368,7 @@ type RetryTaskResponse struct {
 
 func (x *RetryTaskResponse) Reset() {
 	*x = RetryTaskResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[33]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2380,7 @@ func (x *RetryTaskResponse) String() string {
 func (*RetryTaskResponse) ProtoMessage() {}
 
 func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[33]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2393,7 @@ func (x *RetryTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryTaskResponse.ProtoReflect.Descriptor instead.
 func (*RetryTaskResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{33}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RetryTaskResponse) GetRunTime() *timestamppb.Timestamp {
@@ -2330,13 +2414,14 @@ type RerunTaskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	RequestId     string                 `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Seen          *SeenTask              `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RerunTaskRequest) Reset() {
 	*x = RerunTaskRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[34]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2433,7 @@ func (x *RerunTaskRequest) String() string {
 func (*RerunTaskRequest) ProtoMessage() {}
 
 func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[34]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2446,7 @@ func (x *RerunTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskRequest.ProtoReflect.Descriptor instead.
 func (*RerunTaskRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{34}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RerunTaskRequest) GetTaskId() string {
@@ -2378,6 +2463,13 @@ func (x *RerunTaskRequest) GetRequestId() string {
 	return ""
 }
 
+func (x *RerunTaskRequest) GetSeen() *SeenTask {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
 type RerunTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
@@ -2387,7 +2479,7 @@ type RerunTaskResponse struct {
 
 func (x *RerunTaskResponse) Reset() {
 	*x = RerunTaskResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[35]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2491,7 @@ func (x *RerunTaskResponse) String() string {
 func (*RerunTaskResponse) ProtoMessage() {}
 
 func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[35]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2504,7 @@ func (x *RerunTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunTaskResponse.ProtoReflect.Descriptor instead.
 func (*RerunTaskResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{35}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RerunTaskResponse) GetTaskId() string {
@@ -2432,7 +2524,7 @@ type CreateResultLinkRequest struct {
 
 func (x *CreateResultLinkRequest) Reset() {
 	*x = CreateResultLinkRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[36]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2536,7 @@ func (x *CreateResultLinkRequest) String() string {
 func (*CreateResultLinkRequest) ProtoMessage() {}
 
 func (x *CreateResultLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[36]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2549,7 @@ func (x *CreateResultLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateResultLinkRequest.ProtoReflect.Descriptor instead.
 func (*CreateResultLinkRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{36}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CreateResultLinkRequest) GetTaskId() string {
@@ -2484,7 +2576,7 @@ type CreateResultLinkResponse struct {
 
 func (x *CreateResultLinkResponse) Reset() {
 	*x = CreateResultLinkResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[37]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2588,7 @@ func (x *CreateResultLinkResponse) String() string {
 func (*CreateResultLinkResponse) ProtoMessage() {}
 
 func (x *CreateResultLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[37]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2601,7 @@ func (x *CreateResultLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateResultLinkResponse.ProtoReflect.Descriptor instead.
 func (*CreateResultLinkResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{37}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateResultLinkResponse) GetUrl() string {
@@ -2540,7 +2632,7 @@ type UpdateTaskRequest struct {
 
 func (x *UpdateTaskRequest) Reset() {
 	*x = UpdateTaskRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[38]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2552,7 +2644,7 @@ func (x *UpdateTaskRequest) String() string {
 func (*UpdateTaskRequest) ProtoMessage() {}
 
 func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[38]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2565,7 +2657,7 @@ func (x *UpdateTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTaskRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{38}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UpdateTaskRequest) GetTaskId() string {
@@ -2614,14 +2706,13 @@ type UpdateTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Revision      uint32                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
 	RunTime       *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
-	Warnings      []*Warning             `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateTaskResponse) Reset() {
 	*x = UpdateTaskResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[39]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2633,7 +2724,7 @@ func (x *UpdateTaskResponse) String() string {
 func (*UpdateTaskResponse) ProtoMessage() {}
 
 func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[39]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2646,7 +2737,7 @@ func (x *UpdateTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTaskResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTaskResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{39}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UpdateTaskResponse) GetRevision() uint32 {
@@ -2663,13 +2754,6 @@ func (x *UpdateTaskResponse) GetRunTime() *timestamppb.Timestamp {
 	return nil
 }
 
-func (x *UpdateTaskResponse) GetWarnings() []*Warning {
-	if x != nil {
-		return x.Warnings
-	}
-	return nil
-}
-
 type DeleteTaskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
@@ -2678,13 +2762,14 @@ type DeleteTaskRequest struct {
 	RequestId     string                 `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Type          string                 `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"`
 	Group         *string                `protobuf:"bytes,6,opt,name=group,proto3,oneof" json:"group,omitempty"`
+	Seen          *SeenTask              `protobuf:"bytes,7,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteTaskRequest) Reset() {
 	*x = DeleteTaskRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[40]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2696,7 +2781,7 @@ func (x *DeleteTaskRequest) String() string {
 func (*DeleteTaskRequest) ProtoMessage() {}
 
 func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[40]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,7 +2794,7 @@ func (x *DeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{40}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteTaskRequest) GetTaskId() string {
@@ -2754,6 +2839,13 @@ func (x *DeleteTaskRequest) GetGroup() string {
 	return ""
 }
 
+func (x *DeleteTaskRequest) GetSeen() *SeenTask {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
 type DeleteTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deleted       uint64                 `protobuf:"varint,1,opt,name=deleted,proto3" json:"deleted,omitempty"`
@@ -2765,7 +2857,7 @@ type DeleteTaskResponse struct {
 
 func (x *DeleteTaskResponse) Reset() {
 	*x = DeleteTaskResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[41]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +2869,7 @@ func (x *DeleteTaskResponse) String() string {
 func (*DeleteTaskResponse) ProtoMessage() {}
 
 func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[41]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2790,7 +2882,7 @@ func (x *DeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{41}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteTaskResponse) GetDeleted() uint64 {
@@ -2827,7 +2919,7 @@ type PreviewDeleteTaskRequest struct {
 
 func (x *PreviewDeleteTaskRequest) Reset() {
 	*x = PreviewDeleteTaskRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[42]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2931,7 @@ func (x *PreviewDeleteTaskRequest) String() string {
 func (*PreviewDeleteTaskRequest) ProtoMessage() {}
 
 func (x *PreviewDeleteTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[42]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2944,7 @@ func (x *PreviewDeleteTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeleteTaskRequest.ProtoReflect.Descriptor instead.
 func (*PreviewDeleteTaskRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{42}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PreviewDeleteTaskRequest) GetTaskId() string {
@@ -2899,7 +2991,7 @@ type PreviewDeleteTaskResponse struct {
 
 func (x *PreviewDeleteTaskResponse) Reset() {
 	*x = PreviewDeleteTaskResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[43]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2911,7 +3003,7 @@ func (x *PreviewDeleteTaskResponse) String() string {
 func (*PreviewDeleteTaskResponse) ProtoMessage() {}
 
 func (x *PreviewDeleteTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[43]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2924,7 +3016,7 @@ func (x *PreviewDeleteTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeleteTaskResponse.ProtoReflect.Descriptor instead.
 func (*PreviewDeleteTaskResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{43}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PreviewDeleteTaskResponse) GetPreview() *DeleteTaskResponse {
@@ -2947,7 +3039,7 @@ type ExplainTaskRequest struct {
 
 func (x *ExplainTaskRequest) Reset() {
 	*x = ExplainTaskRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[44]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3051,7 @@ func (x *ExplainTaskRequest) String() string {
 func (*ExplainTaskRequest) ProtoMessage() {}
 
 func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[44]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3064,7 @@ func (x *ExplainTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTaskRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{44}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ExplainTaskRequest) GetTaskId() string {
@@ -3024,7 +3116,7 @@ type ExplainTaskResponse struct {
 
 func (x *ExplainTaskResponse) Reset() {
 	*x = ExplainTaskResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[45]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3128,7 @@ func (x *ExplainTaskResponse) String() string {
 func (*ExplainTaskResponse) ProtoMessage() {}
 
 func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[45]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3141,7 @@ func (x *ExplainTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTaskResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTaskResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{45}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ExplainTaskResponse) GetState() TaskState {
@@ -3105,7 +3197,7 @@ type QueuePosition struct {
 
 func (x *QueuePosition) Reset() {
 	*x = QueuePosition{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[46]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3209,7 @@ func (x *QueuePosition) String() string {
 func (*QueuePosition) ProtoMessage() {}
 
 func (x *QueuePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[46]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3222,7 @@ func (x *QueuePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
 func (*QueuePosition) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{46}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *QueuePosition) GetExpected() uint64 {
@@ -3167,7 +3259,7 @@ type WaitReason struct {
 
 func (x *WaitReason) Reset() {
 	*x = WaitReason{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[47]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3271,7 @@ func (x *WaitReason) String() string {
 func (*WaitReason) ProtoMessage() {}
 
 func (x *WaitReason) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[47]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3284,7 @@ func (x *WaitReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitReason.ProtoReflect.Descriptor instead.
 func (*WaitReason) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{47}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WaitReason) GetCode() WaitReason_Code {
@@ -3241,7 +3333,7 @@ type SubscribeTasksRequest struct {
 
 func (x *SubscribeTasksRequest) Reset() {
 	*x = SubscribeTasksRequest{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[48]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3253,7 +3345,7 @@ func (x *SubscribeTasksRequest) String() string {
 func (*SubscribeTasksRequest) ProtoMessage() {}
 
 func (x *SubscribeTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[48]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3266,7 +3358,7 @@ func (x *SubscribeTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeTasksRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeTasksRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{48}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SubscribeTasksRequest) GetQueue() string {
@@ -3300,7 +3392,7 @@ type SubscribeTasksResponse struct {
 
 func (x *SubscribeTasksResponse) Reset() {
 	*x = SubscribeTasksResponse{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[49]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3404,7 @@ func (x *SubscribeTasksResponse) String() string {
 func (*SubscribeTasksResponse) ProtoMessage() {}
 
 func (x *SubscribeTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[49]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3417,7 @@ func (x *SubscribeTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeTasksResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeTasksResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{49}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SubscribeTasksResponse) GetEvents() []*TaskEvent {
@@ -3356,7 +3448,7 @@ type TaskEvent struct {
 
 func (x *TaskEvent) Reset() {
 	*x = TaskEvent{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[50]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3368,7 +3460,7 @@ func (x *TaskEvent) String() string {
 func (*TaskEvent) ProtoMessage() {}
 
 func (x *TaskEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[50]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3381,7 +3473,7 @@ func (x *TaskEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskEvent.ProtoReflect.Descriptor instead.
 func (*TaskEvent) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{50}
+	return file_penstock_goclient_v1_task_service_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TaskEvent) GetTaskId() string {
@@ -3438,7 +3530,7 @@ type WaitTasksResponse_Entry struct {
 
 func (x *WaitTasksResponse_Entry) Reset() {
 	*x = WaitTasksResponse_Entry{}
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[51]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3450,7 +3542,7 @@ func (x *WaitTasksResponse_Entry) String() string {
 func (*WaitTasksResponse_Entry) ProtoMessage() {}
 
 func (x *WaitTasksResponse_Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[51]
+	mi := &file_penstock_goclient_v1_task_service_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3740,14 @@ const file_penstock_goclient_v1_task_service_proto_rawDesc = "" +
 	"\x18ListTaskLogLinesResponse\x123\n" +
 	"\x05lines\x18\x01 \x03(\v2\x1d.penstock.goclient.v1.LogLineR\x05lines\x12#\n" +
 	"\rlast_position\x18\x02 \x01(\x04R\flastPosition\x12\x1c\n" +
-	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\xe7\x01\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\xa1\x01\n" +
+	"\bSeenTask\x12\x17\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\rR\brevision\x125\n" +
+	"\bend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x1d\n" +
+	"\aattempt\x18\x04 \x01(\x05H\x00R\aattempt\x88\x01\x01B\n" +
+	"\n" +
+	"\b_attempt\"\x9b\x02\n" +
 	"\x11CancelTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1d\n" +
@@ -3659,22 +3758,25 @@ const file_penstock_goclient_v1_task_service_proto_rawDesc = "" +
 	"unique_key\x18\x05 \x01(\tR\tuniqueKey\x12\x12\n" +
 	"\x04type\x18\x06 \x01(\tR\x04type\x12\x19\n" +
 	"\x05group\x18\a \x01(\tH\x00R\x05group\x88\x01\x01\x12\x14\n" +
-	"\x05force\x18\b \x01(\bR\x05forceB\b\n" +
+	"\x05force\x18\b \x01(\bR\x05force\x122\n" +
+	"\x04seen\x18\t \x01(\v2\x1e.penstock.goclient.v1.SeenTaskR\x04seenB\b\n" +
 	"\x06_group\"~\n" +
 	"\x12CancelTaskResponse\x125\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1f.penstock.goclient.v1.TaskStateR\x05state\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\tR\awarning\x12\x17\n" +
-	"\atask_id\x18\x03 \x01(\tR\x06taskId\"A\n" +
+	"\atask_id\x18\x03 \x01(\tR\x06taskId\"u\n" +
 	"\x10RetryTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"d\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\x122\n" +
+	"\x04seen\x18\x03 \x01(\v2\x1e.penstock.goclient.v1.SeenTaskR\x04seen\"d\n" +
 	"\x11RetryTaskResponse\x125\n" +
 	"\brun_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\arunTime\x12\x18\n" +
-	"\awarning\x18\x02 \x01(\tR\awarning\"J\n" +
+	"\awarning\x18\x02 \x01(\tR\awarning\"~\n" +
 	"\x10RerunTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x02 \x01(\tR\trequestId\",\n" +
+	"request_id\x18\x02 \x01(\tR\trequestId\x122\n" +
+	"\x04seen\x18\x03 \x01(\v2\x1e.penstock.goclient.v1.SeenTaskR\x04seen\",\n" +
 	"\x11RerunTaskResponse\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\"i\n" +
 	"\x17CreateResultLinkRequest\x12\x17\n" +
@@ -3694,11 +3796,10 @@ const file_penstock_goclient_v1_task_service_proto_rawDesc = "" +
 	"\arelease\x18\x06 \x01(\tH\x01R\arelease\x88\x01\x01B\v\n" +
 	"\t_revisionB\n" +
 	"\n" +
-	"\b_release\"\xa2\x01\n" +
+	"\b_release\"m\n" +
 	"\x12UpdateTaskResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\x125\n" +
-	"\brun_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\arunTime\x129\n" +
-	"\bwarnings\x18\x03 \x03(\v2\x1d.penstock.goclient.v1.WarningR\bwarnings\"\xb9\x01\n" +
+	"\brun_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\arunTimeJ\x04\b\x03\x10\x04\"\xed\x01\n" +
 	"\x11DeleteTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1d\n" +
@@ -3707,7 +3808,8 @@ const file_penstock_goclient_v1_task_service_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12\x12\n" +
 	"\x04type\x18\x05 \x01(\tR\x04type\x12\x19\n" +
-	"\x05group\x18\x06 \x01(\tH\x00R\x05group\x88\x01\x01B\b\n" +
+	"\x05group\x18\x06 \x01(\tH\x00R\x05group\x88\x01\x01\x122\n" +
+	"\x04seen\x18\a \x01(\v2\x1e.penstock.goclient.v1.SeenTaskR\x04seenB\b\n" +
 	"\x06_group\"\x88\x01\n" +
 	"\x12DeleteTaskResponse\x12\x18\n" +
 	"\adeleted\x18\x01 \x01(\x04R\adeleted\x12<\n" +
@@ -3840,7 +3942,7 @@ func file_penstock_goclient_v1_task_service_proto_rawDescGZIP() []byte {
 }
 
 var file_penstock_goclient_v1_task_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_penstock_goclient_v1_task_service_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_penstock_goclient_v1_task_service_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_penstock_goclient_v1_task_service_proto_goTypes = []any{
 	(CacheStatus)(0),                  // 0: penstock.goclient.v1.CacheStatus
 	(WaitReason_Code)(0),              // 1: penstock.goclient.v1.WaitReason.Code
@@ -3874,144 +3976,148 @@ var file_penstock_goclient_v1_task_service_proto_goTypes = []any{
 	(*WatchTaskResponse)(nil),         // 29: penstock.goclient.v1.WatchTaskResponse
 	(*ListTaskLogLinesRequest)(nil),   // 30: penstock.goclient.v1.ListTaskLogLinesRequest
 	(*ListTaskLogLinesResponse)(nil),  // 31: penstock.goclient.v1.ListTaskLogLinesResponse
-	(*CancelTaskRequest)(nil),         // 32: penstock.goclient.v1.CancelTaskRequest
-	(*CancelTaskResponse)(nil),        // 33: penstock.goclient.v1.CancelTaskResponse
-	(*RetryTaskRequest)(nil),          // 34: penstock.goclient.v1.RetryTaskRequest
-	(*RetryTaskResponse)(nil),         // 35: penstock.goclient.v1.RetryTaskResponse
-	(*RerunTaskRequest)(nil),          // 36: penstock.goclient.v1.RerunTaskRequest
-	(*RerunTaskResponse)(nil),         // 37: penstock.goclient.v1.RerunTaskResponse
-	(*CreateResultLinkRequest)(nil),   // 38: penstock.goclient.v1.CreateResultLinkRequest
-	(*CreateResultLinkResponse)(nil),  // 39: penstock.goclient.v1.CreateResultLinkResponse
-	(*UpdateTaskRequest)(nil),         // 40: penstock.goclient.v1.UpdateTaskRequest
-	(*UpdateTaskResponse)(nil),        // 41: penstock.goclient.v1.UpdateTaskResponse
-	(*DeleteTaskRequest)(nil),         // 42: penstock.goclient.v1.DeleteTaskRequest
-	(*DeleteTaskResponse)(nil),        // 43: penstock.goclient.v1.DeleteTaskResponse
-	(*PreviewDeleteTaskRequest)(nil),  // 44: penstock.goclient.v1.PreviewDeleteTaskRequest
-	(*PreviewDeleteTaskResponse)(nil), // 45: penstock.goclient.v1.PreviewDeleteTaskResponse
-	(*ExplainTaskRequest)(nil),        // 46: penstock.goclient.v1.ExplainTaskRequest
-	(*ExplainTaskResponse)(nil),       // 47: penstock.goclient.v1.ExplainTaskResponse
-	(*QueuePosition)(nil),             // 48: penstock.goclient.v1.QueuePosition
-	(*WaitReason)(nil),                // 49: penstock.goclient.v1.WaitReason
-	(*SubscribeTasksRequest)(nil),     // 50: penstock.goclient.v1.SubscribeTasksRequest
-	(*SubscribeTasksResponse)(nil),    // 51: penstock.goclient.v1.SubscribeTasksResponse
-	(*TaskEvent)(nil),                 // 52: penstock.goclient.v1.TaskEvent
-	(*WaitTasksResponse_Entry)(nil),   // 53: penstock.goclient.v1.WaitTasksResponse.Entry
-	(*TaskSpec)(nil),                  // 54: penstock.goclient.v1.TaskSpec
-	(*durationpb.Duration)(nil),       // 55: google.protobuf.Duration
-	(*anypb.Any)(nil),                 // 56: google.protobuf.Any
-	(*Task)(nil),                      // 57: penstock.goclient.v1.Task
-	(*TaskFilter)(nil),                // 58: penstock.goclient.v1.TaskFilter
-	(TaskState)(0),                    // 59: penstock.goclient.v1.TaskState
-	(*LogLine)(nil),                   // 60: penstock.goclient.v1.LogLine
-	(*timestamppb.Timestamp)(nil),     // 61: google.protobuf.Timestamp
-	(*fieldmaskpb.FieldMask)(nil),     // 62: google.protobuf.FieldMask
-	(*Warning)(nil),                   // 63: penstock.goclient.v1.Warning
+	(*SeenTask)(nil),                  // 32: penstock.goclient.v1.SeenTask
+	(*CancelTaskRequest)(nil),         // 33: penstock.goclient.v1.CancelTaskRequest
+	(*CancelTaskResponse)(nil),        // 34: penstock.goclient.v1.CancelTaskResponse
+	(*RetryTaskRequest)(nil),          // 35: penstock.goclient.v1.RetryTaskRequest
+	(*RetryTaskResponse)(nil),         // 36: penstock.goclient.v1.RetryTaskResponse
+	(*RerunTaskRequest)(nil),          // 37: penstock.goclient.v1.RerunTaskRequest
+	(*RerunTaskResponse)(nil),         // 38: penstock.goclient.v1.RerunTaskResponse
+	(*CreateResultLinkRequest)(nil),   // 39: penstock.goclient.v1.CreateResultLinkRequest
+	(*CreateResultLinkResponse)(nil),  // 40: penstock.goclient.v1.CreateResultLinkResponse
+	(*UpdateTaskRequest)(nil),         // 41: penstock.goclient.v1.UpdateTaskRequest
+	(*UpdateTaskResponse)(nil),        // 42: penstock.goclient.v1.UpdateTaskResponse
+	(*DeleteTaskRequest)(nil),         // 43: penstock.goclient.v1.DeleteTaskRequest
+	(*DeleteTaskResponse)(nil),        // 44: penstock.goclient.v1.DeleteTaskResponse
+	(*PreviewDeleteTaskRequest)(nil),  // 45: penstock.goclient.v1.PreviewDeleteTaskRequest
+	(*PreviewDeleteTaskResponse)(nil), // 46: penstock.goclient.v1.PreviewDeleteTaskResponse
+	(*ExplainTaskRequest)(nil),        // 47: penstock.goclient.v1.ExplainTaskRequest
+	(*ExplainTaskResponse)(nil),       // 48: penstock.goclient.v1.ExplainTaskResponse
+	(*QueuePosition)(nil),             // 49: penstock.goclient.v1.QueuePosition
+	(*WaitReason)(nil),                // 50: penstock.goclient.v1.WaitReason
+	(*SubscribeTasksRequest)(nil),     // 51: penstock.goclient.v1.SubscribeTasksRequest
+	(*SubscribeTasksResponse)(nil),    // 52: penstock.goclient.v1.SubscribeTasksResponse
+	(*TaskEvent)(nil),                 // 53: penstock.goclient.v1.TaskEvent
+	(*WaitTasksResponse_Entry)(nil),   // 54: penstock.goclient.v1.WaitTasksResponse.Entry
+	(*TaskSpec)(nil),                  // 55: penstock.goclient.v1.TaskSpec
+	(*durationpb.Duration)(nil),       // 56: google.protobuf.Duration
+	(*anypb.Any)(nil),                 // 57: google.protobuf.Any
+	(*Task)(nil),                      // 58: penstock.goclient.v1.Task
+	(*TaskFilter)(nil),                // 59: penstock.goclient.v1.TaskFilter
+	(TaskState)(0),                    // 60: penstock.goclient.v1.TaskState
+	(*LogLine)(nil),                   // 61: penstock.goclient.v1.LogLine
+	(*timestamppb.Timestamp)(nil),     // 62: google.protobuf.Timestamp
+	(*fieldmaskpb.FieldMask)(nil),     // 63: google.protobuf.FieldMask
 	(*RelatedTasks)(nil),              // 64: penstock.goclient.v1.RelatedTasks
 	(*TimeEstimate)(nil),              // 65: penstock.goclient.v1.TimeEstimate
 	(DeadReason)(0),                   // 66: penstock.goclient.v1.DeadReason
 }
 var file_penstock_goclient_v1_task_service_proto_depIdxs = []int32{
-	54, // 0: penstock.goclient.v1.EnqueueRequest.task:type_name -> penstock.goclient.v1.TaskSpec
+	55, // 0: penstock.goclient.v1.EnqueueRequest.task:type_name -> penstock.goclient.v1.TaskSpec
 	4,  // 1: penstock.goclient.v1.EnqueueResult.cache:type_name -> penstock.goclient.v1.CacheLookup
 	0,  // 2: penstock.goclient.v1.CacheLookup.status:type_name -> penstock.goclient.v1.CacheStatus
 	5,  // 3: penstock.goclient.v1.CacheLookup.cached:type_name -> penstock.goclient.v1.CachedResult
-	55, // 4: penstock.goclient.v1.CacheLookup.fallback_max_age:type_name -> google.protobuf.Duration
-	55, // 5: penstock.goclient.v1.CachedResult.age:type_name -> google.protobuf.Duration
-	55, // 6: penstock.goclient.v1.GetCachedResultRequest.max_age:type_name -> google.protobuf.Duration
+	56, // 4: penstock.goclient.v1.CacheLookup.fallback_max_age:type_name -> google.protobuf.Duration
+	56, // 5: penstock.goclient.v1.CachedResult.age:type_name -> google.protobuf.Duration
+	56, // 6: penstock.goclient.v1.GetCachedResultRequest.max_age:type_name -> google.protobuf.Duration
 	5,  // 7: penstock.goclient.v1.GetCachedResultResponse.cached:type_name -> penstock.goclient.v1.CachedResult
-	54, // 8: penstock.goclient.v1.InvalidateCacheRequest.task:type_name -> penstock.goclient.v1.TaskSpec
+	55, // 8: penstock.goclient.v1.InvalidateCacheRequest.task:type_name -> penstock.goclient.v1.TaskSpec
 	3,  // 9: penstock.goclient.v1.EnqueueResponse.result:type_name -> penstock.goclient.v1.EnqueueResult
-	54, // 10: penstock.goclient.v1.EnqueueManyRequest.tasks:type_name -> penstock.goclient.v1.TaskSpec
+	55, // 10: penstock.goclient.v1.EnqueueManyRequest.tasks:type_name -> penstock.goclient.v1.TaskSpec
 	13, // 11: penstock.goclient.v1.EnqueueManyRequest.following:type_name -> penstock.goclient.v1.FollowingEnqueue
 	12, // 12: penstock.goclient.v1.EnqueueManyRequest.spool:type_name -> penstock.goclient.v1.SpoolContext
-	54, // 13: penstock.goclient.v1.FollowingEnqueue.tasks:type_name -> penstock.goclient.v1.TaskSpec
+	55, // 13: penstock.goclient.v1.FollowingEnqueue.tasks:type_name -> penstock.goclient.v1.TaskSpec
 	3,  // 14: penstock.goclient.v1.EnqueueManyResponse.results:type_name -> penstock.goclient.v1.EnqueueResult
-	54, // 15: penstock.goclient.v1.EnqueueStreamRequest.tasks:type_name -> penstock.goclient.v1.TaskSpec
+	55, // 15: penstock.goclient.v1.EnqueueStreamRequest.tasks:type_name -> penstock.goclient.v1.TaskSpec
 	3,  // 16: penstock.goclient.v1.EnqueueStreamResponse.results:type_name -> penstock.goclient.v1.EnqueueResult
-	55, // 17: penstock.goclient.v1.EnqueueStreamResponse.retry_delay:type_name -> google.protobuf.Duration
-	56, // 18: penstock.goclient.v1.EnqueueStreamResponse.error_details:type_name -> google.protobuf.Any
-	57, // 19: penstock.goclient.v1.GetTaskResponse.task:type_name -> penstock.goclient.v1.Task
-	58, // 20: penstock.goclient.v1.ListTasksRequest.filter:type_name -> penstock.goclient.v1.TaskFilter
-	57, // 21: penstock.goclient.v1.ListTasksResponse.tasks:type_name -> penstock.goclient.v1.Task
-	58, // 22: penstock.goclient.v1.SearchTasksRequest.filter:type_name -> penstock.goclient.v1.TaskFilter
-	57, // 23: penstock.goclient.v1.SearchTasksResponse.tasks:type_name -> penstock.goclient.v1.Task
+	56, // 17: penstock.goclient.v1.EnqueueStreamResponse.retry_delay:type_name -> google.protobuf.Duration
+	57, // 18: penstock.goclient.v1.EnqueueStreamResponse.error_details:type_name -> google.protobuf.Any
+	58, // 19: penstock.goclient.v1.GetTaskResponse.task:type_name -> penstock.goclient.v1.Task
+	59, // 20: penstock.goclient.v1.ListTasksRequest.filter:type_name -> penstock.goclient.v1.TaskFilter
+	58, // 21: penstock.goclient.v1.ListTasksResponse.tasks:type_name -> penstock.goclient.v1.Task
+	59, // 22: penstock.goclient.v1.SearchTasksRequest.filter:type_name -> penstock.goclient.v1.TaskFilter
+	58, // 23: penstock.goclient.v1.SearchTasksResponse.tasks:type_name -> penstock.goclient.v1.Task
 	23, // 24: penstock.goclient.v1.SearchTasksResponse.counts:type_name -> penstock.goclient.v1.StateCount
-	59, // 25: penstock.goclient.v1.StateCount.state:type_name -> penstock.goclient.v1.TaskState
-	55, // 26: penstock.goclient.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
-	57, // 27: penstock.goclient.v1.WaitTaskResponse.task:type_name -> penstock.goclient.v1.Task
-	55, // 28: penstock.goclient.v1.WaitTasksRequest.timeout:type_name -> google.protobuf.Duration
-	53, // 29: penstock.goclient.v1.WaitTasksResponse.entries:type_name -> penstock.goclient.v1.WaitTasksResponse.Entry
-	57, // 30: penstock.goclient.v1.WatchTaskResponse.task:type_name -> penstock.goclient.v1.Task
-	60, // 31: penstock.goclient.v1.ListTaskLogLinesResponse.lines:type_name -> penstock.goclient.v1.LogLine
-	59, // 32: penstock.goclient.v1.CancelTaskResponse.state:type_name -> penstock.goclient.v1.TaskState
-	61, // 33: penstock.goclient.v1.RetryTaskResponse.run_time:type_name -> google.protobuf.Timestamp
-	55, // 34: penstock.goclient.v1.CreateResultLinkRequest.lifetime:type_name -> google.protobuf.Duration
-	61, // 35: penstock.goclient.v1.CreateResultLinkResponse.expire_time:type_name -> google.protobuf.Timestamp
-	54, // 36: penstock.goclient.v1.UpdateTaskRequest.spec:type_name -> penstock.goclient.v1.TaskSpec
-	62, // 37: penstock.goclient.v1.UpdateTaskRequest.update_mask:type_name -> google.protobuf.FieldMask
-	61, // 38: penstock.goclient.v1.UpdateTaskResponse.run_time:type_name -> google.protobuf.Timestamp
-	63, // 39: penstock.goclient.v1.UpdateTaskResponse.warnings:type_name -> penstock.goclient.v1.Warning
-	64, // 40: penstock.goclient.v1.DeleteTaskResponse.related:type_name -> penstock.goclient.v1.RelatedTasks
-	43, // 41: penstock.goclient.v1.PreviewDeleteTaskResponse.preview:type_name -> penstock.goclient.v1.DeleteTaskResponse
-	59, // 42: penstock.goclient.v1.ExplainTaskResponse.state:type_name -> penstock.goclient.v1.TaskState
-	49, // 43: penstock.goclient.v1.ExplainTaskResponse.reasons:type_name -> penstock.goclient.v1.WaitReason
-	48, // 44: penstock.goclient.v1.ExplainTaskResponse.position:type_name -> penstock.goclient.v1.QueuePosition
-	65, // 45: penstock.goclient.v1.ExplainTaskResponse.starts_in:type_name -> penstock.goclient.v1.TimeEstimate
-	1,  // 46: penstock.goclient.v1.WaitReason.code:type_name -> penstock.goclient.v1.WaitReason.Code
-	61, // 47: penstock.goclient.v1.WaitReason.end_time:type_name -> google.protobuf.Timestamp
-	59, // 48: penstock.goclient.v1.SubscribeTasksRequest.states:type_name -> penstock.goclient.v1.TaskState
-	52, // 49: penstock.goclient.v1.SubscribeTasksResponse.events:type_name -> penstock.goclient.v1.TaskEvent
-	59, // 50: penstock.goclient.v1.TaskEvent.state:type_name -> penstock.goclient.v1.TaskState
-	61, // 51: penstock.goclient.v1.TaskEvent.time:type_name -> google.protobuf.Timestamp
-	66, // 52: penstock.goclient.v1.TaskEvent.dead_reason:type_name -> penstock.goclient.v1.DeadReason
-	57, // 53: penstock.goclient.v1.WaitTasksResponse.Entry.task:type_name -> penstock.goclient.v1.Task
-	2,  // 54: penstock.goclient.v1.TaskService.Enqueue:input_type -> penstock.goclient.v1.EnqueueRequest
-	11, // 55: penstock.goclient.v1.TaskService.EnqueueMany:input_type -> penstock.goclient.v1.EnqueueManyRequest
-	15, // 56: penstock.goclient.v1.TaskService.EnqueueStream:input_type -> penstock.goclient.v1.EnqueueStreamRequest
-	17, // 57: penstock.goclient.v1.TaskService.GetTask:input_type -> penstock.goclient.v1.GetTaskRequest
-	19, // 58: penstock.goclient.v1.TaskService.ListTasks:input_type -> penstock.goclient.v1.ListTasksRequest
-	21, // 59: penstock.goclient.v1.TaskService.SearchTasks:input_type -> penstock.goclient.v1.SearchTasksRequest
-	24, // 60: penstock.goclient.v1.TaskService.WaitTask:input_type -> penstock.goclient.v1.WaitTaskRequest
-	26, // 61: penstock.goclient.v1.TaskService.WaitTasks:input_type -> penstock.goclient.v1.WaitTasksRequest
-	28, // 62: penstock.goclient.v1.TaskService.WatchTask:input_type -> penstock.goclient.v1.WatchTaskRequest
-	30, // 63: penstock.goclient.v1.TaskService.ListTaskLogLines:input_type -> penstock.goclient.v1.ListTaskLogLinesRequest
-	40, // 64: penstock.goclient.v1.TaskService.UpdateTask:input_type -> penstock.goclient.v1.UpdateTaskRequest
-	42, // 65: penstock.goclient.v1.TaskService.DeleteTask:input_type -> penstock.goclient.v1.DeleteTaskRequest
-	44, // 66: penstock.goclient.v1.TaskService.PreviewDeleteTask:input_type -> penstock.goclient.v1.PreviewDeleteTaskRequest
-	46, // 67: penstock.goclient.v1.TaskService.ExplainTask:input_type -> penstock.goclient.v1.ExplainTaskRequest
-	50, // 68: penstock.goclient.v1.TaskService.SubscribeTasks:input_type -> penstock.goclient.v1.SubscribeTasksRequest
-	32, // 69: penstock.goclient.v1.TaskService.CancelTask:input_type -> penstock.goclient.v1.CancelTaskRequest
-	34, // 70: penstock.goclient.v1.TaskService.RetryTask:input_type -> penstock.goclient.v1.RetryTaskRequest
-	36, // 71: penstock.goclient.v1.TaskService.RerunTask:input_type -> penstock.goclient.v1.RerunTaskRequest
-	38, // 72: penstock.goclient.v1.TaskService.CreateResultLink:input_type -> penstock.goclient.v1.CreateResultLinkRequest
-	6,  // 73: penstock.goclient.v1.TaskService.GetCachedResult:input_type -> penstock.goclient.v1.GetCachedResultRequest
-	8,  // 74: penstock.goclient.v1.TaskService.InvalidateCache:input_type -> penstock.goclient.v1.InvalidateCacheRequest
-	10, // 75: penstock.goclient.v1.TaskService.Enqueue:output_type -> penstock.goclient.v1.EnqueueResponse
-	14, // 76: penstock.goclient.v1.TaskService.EnqueueMany:output_type -> penstock.goclient.v1.EnqueueManyResponse
-	16, // 77: penstock.goclient.v1.TaskService.EnqueueStream:output_type -> penstock.goclient.v1.EnqueueStreamResponse
-	18, // 78: penstock.goclient.v1.TaskService.GetTask:output_type -> penstock.goclient.v1.GetTaskResponse
-	20, // 79: penstock.goclient.v1.TaskService.ListTasks:output_type -> penstock.goclient.v1.ListTasksResponse
-	22, // 80: penstock.goclient.v1.TaskService.SearchTasks:output_type -> penstock.goclient.v1.SearchTasksResponse
-	25, // 81: penstock.goclient.v1.TaskService.WaitTask:output_type -> penstock.goclient.v1.WaitTaskResponse
-	27, // 82: penstock.goclient.v1.TaskService.WaitTasks:output_type -> penstock.goclient.v1.WaitTasksResponse
-	29, // 83: penstock.goclient.v1.TaskService.WatchTask:output_type -> penstock.goclient.v1.WatchTaskResponse
-	31, // 84: penstock.goclient.v1.TaskService.ListTaskLogLines:output_type -> penstock.goclient.v1.ListTaskLogLinesResponse
-	41, // 85: penstock.goclient.v1.TaskService.UpdateTask:output_type -> penstock.goclient.v1.UpdateTaskResponse
-	43, // 86: penstock.goclient.v1.TaskService.DeleteTask:output_type -> penstock.goclient.v1.DeleteTaskResponse
-	45, // 87: penstock.goclient.v1.TaskService.PreviewDeleteTask:output_type -> penstock.goclient.v1.PreviewDeleteTaskResponse
-	47, // 88: penstock.goclient.v1.TaskService.ExplainTask:output_type -> penstock.goclient.v1.ExplainTaskResponse
-	51, // 89: penstock.goclient.v1.TaskService.SubscribeTasks:output_type -> penstock.goclient.v1.SubscribeTasksResponse
-	33, // 90: penstock.goclient.v1.TaskService.CancelTask:output_type -> penstock.goclient.v1.CancelTaskResponse
-	35, // 91: penstock.goclient.v1.TaskService.RetryTask:output_type -> penstock.goclient.v1.RetryTaskResponse
-	37, // 92: penstock.goclient.v1.TaskService.RerunTask:output_type -> penstock.goclient.v1.RerunTaskResponse
-	39, // 93: penstock.goclient.v1.TaskService.CreateResultLink:output_type -> penstock.goclient.v1.CreateResultLinkResponse
-	7,  // 94: penstock.goclient.v1.TaskService.GetCachedResult:output_type -> penstock.goclient.v1.GetCachedResultResponse
-	9,  // 95: penstock.goclient.v1.TaskService.InvalidateCache:output_type -> penstock.goclient.v1.InvalidateCacheResponse
-	75, // [75:96] is the sub-list for method output_type
-	54, // [54:75] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	60, // 25: penstock.goclient.v1.StateCount.state:type_name -> penstock.goclient.v1.TaskState
+	56, // 26: penstock.goclient.v1.WaitTaskRequest.timeout:type_name -> google.protobuf.Duration
+	58, // 27: penstock.goclient.v1.WaitTaskResponse.task:type_name -> penstock.goclient.v1.Task
+	56, // 28: penstock.goclient.v1.WaitTasksRequest.timeout:type_name -> google.protobuf.Duration
+	54, // 29: penstock.goclient.v1.WaitTasksResponse.entries:type_name -> penstock.goclient.v1.WaitTasksResponse.Entry
+	58, // 30: penstock.goclient.v1.WatchTaskResponse.task:type_name -> penstock.goclient.v1.Task
+	61, // 31: penstock.goclient.v1.ListTaskLogLinesResponse.lines:type_name -> penstock.goclient.v1.LogLine
+	62, // 32: penstock.goclient.v1.SeenTask.end_time:type_name -> google.protobuf.Timestamp
+	32, // 33: penstock.goclient.v1.CancelTaskRequest.seen:type_name -> penstock.goclient.v1.SeenTask
+	60, // 34: penstock.goclient.v1.CancelTaskResponse.state:type_name -> penstock.goclient.v1.TaskState
+	32, // 35: penstock.goclient.v1.RetryTaskRequest.seen:type_name -> penstock.goclient.v1.SeenTask
+	62, // 36: penstock.goclient.v1.RetryTaskResponse.run_time:type_name -> google.protobuf.Timestamp
+	32, // 37: penstock.goclient.v1.RerunTaskRequest.seen:type_name -> penstock.goclient.v1.SeenTask
+	56, // 38: penstock.goclient.v1.CreateResultLinkRequest.lifetime:type_name -> google.protobuf.Duration
+	62, // 39: penstock.goclient.v1.CreateResultLinkResponse.expire_time:type_name -> google.protobuf.Timestamp
+	55, // 40: penstock.goclient.v1.UpdateTaskRequest.spec:type_name -> penstock.goclient.v1.TaskSpec
+	63, // 41: penstock.goclient.v1.UpdateTaskRequest.update_mask:type_name -> google.protobuf.FieldMask
+	62, // 42: penstock.goclient.v1.UpdateTaskResponse.run_time:type_name -> google.protobuf.Timestamp
+	32, // 43: penstock.goclient.v1.DeleteTaskRequest.seen:type_name -> penstock.goclient.v1.SeenTask
+	64, // 44: penstock.goclient.v1.DeleteTaskResponse.related:type_name -> penstock.goclient.v1.RelatedTasks
+	44, // 45: penstock.goclient.v1.PreviewDeleteTaskResponse.preview:type_name -> penstock.goclient.v1.DeleteTaskResponse
+	60, // 46: penstock.goclient.v1.ExplainTaskResponse.state:type_name -> penstock.goclient.v1.TaskState
+	50, // 47: penstock.goclient.v1.ExplainTaskResponse.reasons:type_name -> penstock.goclient.v1.WaitReason
+	49, // 48: penstock.goclient.v1.ExplainTaskResponse.position:type_name -> penstock.goclient.v1.QueuePosition
+	65, // 49: penstock.goclient.v1.ExplainTaskResponse.starts_in:type_name -> penstock.goclient.v1.TimeEstimate
+	1,  // 50: penstock.goclient.v1.WaitReason.code:type_name -> penstock.goclient.v1.WaitReason.Code
+	62, // 51: penstock.goclient.v1.WaitReason.end_time:type_name -> google.protobuf.Timestamp
+	60, // 52: penstock.goclient.v1.SubscribeTasksRequest.states:type_name -> penstock.goclient.v1.TaskState
+	53, // 53: penstock.goclient.v1.SubscribeTasksResponse.events:type_name -> penstock.goclient.v1.TaskEvent
+	60, // 54: penstock.goclient.v1.TaskEvent.state:type_name -> penstock.goclient.v1.TaskState
+	62, // 55: penstock.goclient.v1.TaskEvent.time:type_name -> google.protobuf.Timestamp
+	66, // 56: penstock.goclient.v1.TaskEvent.dead_reason:type_name -> penstock.goclient.v1.DeadReason
+	58, // 57: penstock.goclient.v1.WaitTasksResponse.Entry.task:type_name -> penstock.goclient.v1.Task
+	2,  // 58: penstock.goclient.v1.TaskService.Enqueue:input_type -> penstock.goclient.v1.EnqueueRequest
+	11, // 59: penstock.goclient.v1.TaskService.EnqueueMany:input_type -> penstock.goclient.v1.EnqueueManyRequest
+	15, // 60: penstock.goclient.v1.TaskService.EnqueueStream:input_type -> penstock.goclient.v1.EnqueueStreamRequest
+	17, // 61: penstock.goclient.v1.TaskService.GetTask:input_type -> penstock.goclient.v1.GetTaskRequest
+	19, // 62: penstock.goclient.v1.TaskService.ListTasks:input_type -> penstock.goclient.v1.ListTasksRequest
+	21, // 63: penstock.goclient.v1.TaskService.SearchTasks:input_type -> penstock.goclient.v1.SearchTasksRequest
+	24, // 64: penstock.goclient.v1.TaskService.WaitTask:input_type -> penstock.goclient.v1.WaitTaskRequest
+	26, // 65: penstock.goclient.v1.TaskService.WaitTasks:input_type -> penstock.goclient.v1.WaitTasksRequest
+	28, // 66: penstock.goclient.v1.TaskService.WatchTask:input_type -> penstock.goclient.v1.WatchTaskRequest
+	30, // 67: penstock.goclient.v1.TaskService.ListTaskLogLines:input_type -> penstock.goclient.v1.ListTaskLogLinesRequest
+	41, // 68: penstock.goclient.v1.TaskService.UpdateTask:input_type -> penstock.goclient.v1.UpdateTaskRequest
+	43, // 69: penstock.goclient.v1.TaskService.DeleteTask:input_type -> penstock.goclient.v1.DeleteTaskRequest
+	45, // 70: penstock.goclient.v1.TaskService.PreviewDeleteTask:input_type -> penstock.goclient.v1.PreviewDeleteTaskRequest
+	47, // 71: penstock.goclient.v1.TaskService.ExplainTask:input_type -> penstock.goclient.v1.ExplainTaskRequest
+	51, // 72: penstock.goclient.v1.TaskService.SubscribeTasks:input_type -> penstock.goclient.v1.SubscribeTasksRequest
+	33, // 73: penstock.goclient.v1.TaskService.CancelTask:input_type -> penstock.goclient.v1.CancelTaskRequest
+	35, // 74: penstock.goclient.v1.TaskService.RetryTask:input_type -> penstock.goclient.v1.RetryTaskRequest
+	37, // 75: penstock.goclient.v1.TaskService.RerunTask:input_type -> penstock.goclient.v1.RerunTaskRequest
+	39, // 76: penstock.goclient.v1.TaskService.CreateResultLink:input_type -> penstock.goclient.v1.CreateResultLinkRequest
+	6,  // 77: penstock.goclient.v1.TaskService.GetCachedResult:input_type -> penstock.goclient.v1.GetCachedResultRequest
+	8,  // 78: penstock.goclient.v1.TaskService.InvalidateCache:input_type -> penstock.goclient.v1.InvalidateCacheRequest
+	10, // 79: penstock.goclient.v1.TaskService.Enqueue:output_type -> penstock.goclient.v1.EnqueueResponse
+	14, // 80: penstock.goclient.v1.TaskService.EnqueueMany:output_type -> penstock.goclient.v1.EnqueueManyResponse
+	16, // 81: penstock.goclient.v1.TaskService.EnqueueStream:output_type -> penstock.goclient.v1.EnqueueStreamResponse
+	18, // 82: penstock.goclient.v1.TaskService.GetTask:output_type -> penstock.goclient.v1.GetTaskResponse
+	20, // 83: penstock.goclient.v1.TaskService.ListTasks:output_type -> penstock.goclient.v1.ListTasksResponse
+	22, // 84: penstock.goclient.v1.TaskService.SearchTasks:output_type -> penstock.goclient.v1.SearchTasksResponse
+	25, // 85: penstock.goclient.v1.TaskService.WaitTask:output_type -> penstock.goclient.v1.WaitTaskResponse
+	27, // 86: penstock.goclient.v1.TaskService.WaitTasks:output_type -> penstock.goclient.v1.WaitTasksResponse
+	29, // 87: penstock.goclient.v1.TaskService.WatchTask:output_type -> penstock.goclient.v1.WatchTaskResponse
+	31, // 88: penstock.goclient.v1.TaskService.ListTaskLogLines:output_type -> penstock.goclient.v1.ListTaskLogLinesResponse
+	42, // 89: penstock.goclient.v1.TaskService.UpdateTask:output_type -> penstock.goclient.v1.UpdateTaskResponse
+	44, // 90: penstock.goclient.v1.TaskService.DeleteTask:output_type -> penstock.goclient.v1.DeleteTaskResponse
+	46, // 91: penstock.goclient.v1.TaskService.PreviewDeleteTask:output_type -> penstock.goclient.v1.PreviewDeleteTaskResponse
+	48, // 92: penstock.goclient.v1.TaskService.ExplainTask:output_type -> penstock.goclient.v1.ExplainTaskResponse
+	52, // 93: penstock.goclient.v1.TaskService.SubscribeTasks:output_type -> penstock.goclient.v1.SubscribeTasksResponse
+	34, // 94: penstock.goclient.v1.TaskService.CancelTask:output_type -> penstock.goclient.v1.CancelTaskResponse
+	36, // 95: penstock.goclient.v1.TaskService.RetryTask:output_type -> penstock.goclient.v1.RetryTaskResponse
+	38, // 96: penstock.goclient.v1.TaskService.RerunTask:output_type -> penstock.goclient.v1.RerunTaskResponse
+	40, // 97: penstock.goclient.v1.TaskService.CreateResultLink:output_type -> penstock.goclient.v1.CreateResultLinkResponse
+	7,  // 98: penstock.goclient.v1.TaskService.GetCachedResult:output_type -> penstock.goclient.v1.GetCachedResultResponse
+	9,  // 99: penstock.goclient.v1.TaskService.InvalidateCache:output_type -> penstock.goclient.v1.InvalidateCacheResponse
+	79, // [79:100] is the sub-list for method output_type
+	58, // [58:79] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_penstock_goclient_v1_task_service_proto_init() }
@@ -4030,17 +4136,18 @@ func file_penstock_goclient_v1_task_service_proto_init() {
 	file_penstock_goclient_v1_task_service_proto_msgTypes[22].OneofWrappers = []any{}
 	file_penstock_goclient_v1_task_service_proto_msgTypes[26].OneofWrappers = []any{}
 	file_penstock_goclient_v1_task_service_proto_msgTypes[30].OneofWrappers = []any{}
-	file_penstock_goclient_v1_task_service_proto_msgTypes[38].OneofWrappers = []any{}
-	file_penstock_goclient_v1_task_service_proto_msgTypes[40].OneofWrappers = []any{}
-	file_penstock_goclient_v1_task_service_proto_msgTypes[42].OneofWrappers = []any{}
-	file_penstock_goclient_v1_task_service_proto_msgTypes[44].OneofWrappers = []any{}
+	file_penstock_goclient_v1_task_service_proto_msgTypes[31].OneofWrappers = []any{}
+	file_penstock_goclient_v1_task_service_proto_msgTypes[39].OneofWrappers = []any{}
+	file_penstock_goclient_v1_task_service_proto_msgTypes[41].OneofWrappers = []any{}
+	file_penstock_goclient_v1_task_service_proto_msgTypes[43].OneofWrappers = []any{}
+	file_penstock_goclient_v1_task_service_proto_msgTypes[45].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_penstock_goclient_v1_task_service_proto_rawDesc), len(file_penstock_goclient_v1_task_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

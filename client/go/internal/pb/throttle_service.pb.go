@@ -325,28 +325,29 @@ func (x *CircuitBreaker) GetErrorTypes() []string {
 }
 
 type Throttle struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Name           string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Queues         []string               `protobuf:"bytes,2,rep,name=queues,proto3" json:"queues,omitempty"`
-	Types          []string               `protobuf:"bytes,3,rep,name=types,proto3" json:"types,omitempty"`
-	Per            ThrottlePer            `protobuf:"varint,4,opt,name=per,proto3,enum=penstock.goclient.v1.ThrottlePer" json:"per,omitempty"`
-	MaxRunning     *uint32                `protobuf:"varint,5,opt,name=max_running,json=maxRunning,proto3,oneof" json:"max_running,omitempty"`
-	Rate           *ThrottleRate          `protobuf:"bytes,6,opt,name=rate,proto3" json:"rate,omitempty"`
-	Note           string                 `protobuf:"bytes,7,opt,name=note,proto3" json:"note,omitempty"`
-	Groups         []string               `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
-	Keys           []string               `protobuf:"bytes,9,rep,name=keys,proto3" json:"keys,omitempty"`
-	CircuitBreaker *CircuitBreaker        `protobuf:"bytes,10,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
-	Unit           string                 `protobuf:"bytes,11,opt,name=unit,proto3" json:"unit,omitempty"`
-	CreateTime     *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
-	UpdateTime     *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=update_time,json=updateTime,proto3" json:"update_time,omitempty"`
-	Running        uint64                 `protobuf:"varint,22,opt,name=running,proto3" json:"running,omitempty"`
-	WaitingMeters  uint64                 `protobuf:"varint,23,opt,name=waiting_meters,json=waitingMeters,proto3" json:"waiting_meters,omitempty"`
-	Meters         []*ThrottleMeter       `protobuf:"bytes,24,rep,name=meters,proto3" json:"meters,omitempty"`
-	MoreMeters     bool                   `protobuf:"varint,25,opt,name=more_meters,json=moreMeters,proto3" json:"more_meters,omitempty"`
-	OpenCircuits   uint64                 `protobuf:"varint,26,opt,name=open_circuits,json=openCircuits,proto3" json:"open_circuits,omitempty"`
-	Warnings       []*Warning             `protobuf:"bytes,27,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Name               string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Queues             []string               `protobuf:"bytes,2,rep,name=queues,proto3" json:"queues,omitempty"`
+	Types              []string               `protobuf:"bytes,3,rep,name=types,proto3" json:"types,omitempty"`
+	Per                ThrottlePer            `protobuf:"varint,4,opt,name=per,proto3,enum=penstock.goclient.v1.ThrottlePer" json:"per,omitempty"`
+	MaxRunning         *uint32                `protobuf:"varint,5,opt,name=max_running,json=maxRunning,proto3,oneof" json:"max_running,omitempty"`
+	Rate               *ThrottleRate          `protobuf:"bytes,6,opt,name=rate,proto3" json:"rate,omitempty"`
+	Note               string                 `protobuf:"bytes,7,opt,name=note,proto3" json:"note,omitempty"`
+	Groups             []string               `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
+	Keys               []string               `protobuf:"bytes,9,rep,name=keys,proto3" json:"keys,omitempty"`
+	CircuitBreaker     *CircuitBreaker        `protobuf:"bytes,10,opt,name=circuit_breaker,json=circuitBreaker,proto3" json:"circuit_breaker,omitempty"`
+	Unit               string                 `protobuf:"bytes,11,opt,name=unit,proto3" json:"unit,omitempty"`
+	CreateTime         *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
+	UpdateTime         *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=update_time,json=updateTime,proto3" json:"update_time,omitempty"`
+	Running            uint64                 `protobuf:"varint,22,opt,name=running,proto3" json:"running,omitempty"`
+	WaitingMeters      uint64                 `protobuf:"varint,23,opt,name=waiting_meters,json=waitingMeters,proto3" json:"waiting_meters,omitempty"`
+	Meters             []*ThrottleMeter       `protobuf:"bytes,24,rep,name=meters,proto3" json:"meters,omitempty"`
+	MoreMeters         bool                   `protobuf:"varint,25,opt,name=more_meters,json=moreMeters,proto3" json:"more_meters,omitempty"`
+	OpenCircuits       uint64                 `protobuf:"varint,26,opt,name=open_circuits,json=openCircuits,proto3" json:"open_circuits,omitempty"`
+	ThrottledTasks     uint64                 `protobuf:"varint,28,opt,name=throttled_tasks,json=throttledTasks,proto3" json:"throttled_tasks,omitempty"`
+	MoreThrottledTasks bool                   `protobuf:"varint,29,opt,name=more_throttled_tasks,json=moreThrottledTasks,proto3" json:"more_throttled_tasks,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Throttle) Reset() {
@@ -505,25 +506,33 @@ func (x *Throttle) GetOpenCircuits() uint64 {
 	return 0
 }
 
-func (x *Throttle) GetWarnings() []*Warning {
+func (x *Throttle) GetThrottledTasks() uint64 {
 	if x != nil {
-		return x.Warnings
+		return x.ThrottledTasks
 	}
-	return nil
+	return 0
+}
+
+func (x *Throttle) GetMoreThrottledTasks() bool {
+	if x != nil {
+		return x.MoreThrottledTasks
+	}
+	return false
 }
 
 type ThrottleMeter struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	Running       uint64                 `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
-	Available     int64                  `protobuf:"varint,3,opt,name=available,proto3" json:"available,omitempty"`
-	State         MeterState             `protobuf:"varint,4,opt,name=state,proto3,enum=penstock.goclient.v1.MeterState" json:"state,omitempty"`
-	OpenTime      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=open_time,json=openTime,proto3" json:"open_time,omitempty"`
-	Waiting       uint64                 `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	Circuit       CircuitState           `protobuf:"varint,7,opt,name=circuit,proto3,enum=penstock.goclient.v1.CircuitState" json:"circuit,omitempty"`
-	Failures      uint32                 `protobuf:"varint,8,opt,name=failures,proto3" json:"failures,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Scope          string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	Running        uint64                 `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
+	Available      int64                  `protobuf:"varint,3,opt,name=available,proto3" json:"available,omitempty"`
+	State          MeterState             `protobuf:"varint,4,opt,name=state,proto3,enum=penstock.goclient.v1.MeterState" json:"state,omitempty"`
+	OpenTime       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=open_time,json=openTime,proto3" json:"open_time,omitempty"`
+	Waiting        uint64                 `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Circuit        CircuitState           `protobuf:"varint,7,opt,name=circuit,proto3,enum=penstock.goclient.v1.CircuitState" json:"circuit,omitempty"`
+	Failures       uint32                 `protobuf:"varint,8,opt,name=failures,proto3" json:"failures,omitempty"`
+	ThrottledTasks uint64                 `protobuf:"varint,9,opt,name=throttled_tasks,json=throttledTasks,proto3" json:"throttled_tasks,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ThrottleMeter) Reset() {
@@ -608,6 +617,13 @@ func (x *ThrottleMeter) GetCircuit() CircuitState {
 func (x *ThrottleMeter) GetFailures() uint32 {
 	if x != nil {
 		return x.Failures
+	}
+	return 0
+}
+
+func (x *ThrottleMeter) GetThrottledTasks() uint64 {
+	if x != nil {
+		return x.ThrottledTasks
 	}
 	return 0
 }
@@ -1400,7 +1416,7 @@ var File_penstock_goclient_v1_throttle_service_proto protoreflect.FileDescriptor
 
 const file_penstock_goclient_v1_throttle_service_proto_rawDesc = "" +
 	"\n" +
-	"+penstock/goclient/v1/throttle_service.proto\x12\x14penstock.goclient.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1fpenstock/goclient/v1/task.proto\"m\n" +
+	"+penstock/goclient/v1/throttle_service.proto\x12\x14penstock.goclient.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"m\n" +
 	"\fThrottleRate\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\rR\x05tasks\x121\n" +
 	"\x06period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06period\x12\x14\n" +
@@ -1414,7 +1430,7 @@ const file_penstock_goclient_v1_throttle_service_proto_rawDesc = "" +
 	"\verror_types\x18\x05 \x03(\tR\n" +
 	"errorTypesB\x12\n" +
 	"\x10_failure_percentB\t\n" +
-	"\a_window\"\x8b\x06\n" +
+	"\a_window\"\xbb\x06\n" +
 	"\bThrottle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06queues\x18\x02 \x03(\tR\x06queues\x12\x14\n" +
@@ -1438,9 +1454,10 @@ const file_penstock_goclient_v1_throttle_service_proto_rawDesc = "" +
 	"\x06meters\x18\x18 \x03(\v2#.penstock.goclient.v1.ThrottleMeterR\x06meters\x12\x1f\n" +
 	"\vmore_meters\x18\x19 \x01(\bR\n" +
 	"moreMeters\x12#\n" +
-	"\ropen_circuits\x18\x1a \x01(\x04R\fopenCircuits\x129\n" +
-	"\bwarnings\x18\x1b \x03(\v2\x1d.penstock.goclient.v1.WarningR\bwarningsB\x0e\n" +
-	"\f_max_running\"\xc2\x02\n" +
+	"\ropen_circuits\x18\x1a \x01(\x04R\fopenCircuits\x12'\n" +
+	"\x0fthrottled_tasks\x18\x1c \x01(\x04R\x0ethrottledTasks\x120\n" +
+	"\x14more_throttled_tasks\x18\x1d \x01(\bR\x12moreThrottledTasksB\x0e\n" +
+	"\f_max_runningJ\x04\b\x1b\x10\x1cR\bwarnings\"\xeb\x02\n" +
 	"\rThrottleMeter\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\x04R\arunning\x12\x1c\n" +
@@ -1449,7 +1466,8 @@ const file_penstock_goclient_v1_throttle_service_proto_rawDesc = "" +
 	"\topen_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bopenTime\x12\x18\n" +
 	"\awaiting\x18\x06 \x01(\x04R\awaiting\x12<\n" +
 	"\acircuit\x18\a \x01(\x0e2\".penstock.goclient.v1.CircuitStateR\acircuit\x12\x1a\n" +
-	"\bfailures\x18\b \x01(\rR\bfailures\"S\n" +
+	"\bfailures\x18\b \x01(\rR\bfailures\x12'\n" +
+	"\x0fthrottled_tasks\x18\t \x01(\x04R\x0ethrottledTasks\"S\n" +
 	"\x15CreateThrottleRequest\x12:\n" +
 	"\bthrottle\x18\x01 \x01(\v2\x1e.penstock.goclient.v1.ThrottleR\bthrottle\"T\n" +
 	"\x16CreateThrottleResponse\x12:\n" +
@@ -1581,8 +1599,7 @@ var file_penstock_goclient_v1_throttle_service_proto_goTypes = []any{
 	nil,                            // 21: penstock.goclient.v1.ReportCostRequest.CostsEntry
 	(*durationpb.Duration)(nil),    // 22: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil),  // 23: google.protobuf.Timestamp
-	(*Warning)(nil),                // 24: penstock.goclient.v1.Warning
-	(*fieldmaskpb.FieldMask)(nil),  // 25: google.protobuf.FieldMask
+	(*fieldmaskpb.FieldMask)(nil),  // 24: google.protobuf.FieldMask
 }
 var file_penstock_goclient_v1_throttle_service_proto_depIdxs = []int32{
 	22, // 0: penstock.goclient.v1.ThrottleRate.period:type_name -> google.protobuf.Duration
@@ -1594,39 +1611,38 @@ var file_penstock_goclient_v1_throttle_service_proto_depIdxs = []int32{
 	23, // 6: penstock.goclient.v1.Throttle.create_time:type_name -> google.protobuf.Timestamp
 	23, // 7: penstock.goclient.v1.Throttle.update_time:type_name -> google.protobuf.Timestamp
 	6,  // 8: penstock.goclient.v1.Throttle.meters:type_name -> penstock.goclient.v1.ThrottleMeter
-	24, // 9: penstock.goclient.v1.Throttle.warnings:type_name -> penstock.goclient.v1.Warning
-	2,  // 10: penstock.goclient.v1.ThrottleMeter.state:type_name -> penstock.goclient.v1.MeterState
-	23, // 11: penstock.goclient.v1.ThrottleMeter.open_time:type_name -> google.protobuf.Timestamp
-	1,  // 12: penstock.goclient.v1.ThrottleMeter.circuit:type_name -> penstock.goclient.v1.CircuitState
-	5,  // 13: penstock.goclient.v1.CreateThrottleRequest.throttle:type_name -> penstock.goclient.v1.Throttle
-	5,  // 14: penstock.goclient.v1.CreateThrottleResponse.throttle:type_name -> penstock.goclient.v1.Throttle
-	0,  // 15: penstock.goclient.v1.UpdateThrottleRequest.per:type_name -> penstock.goclient.v1.ThrottlePer
-	3,  // 16: penstock.goclient.v1.UpdateThrottleRequest.rate:type_name -> penstock.goclient.v1.ThrottleRate
-	4,  // 17: penstock.goclient.v1.UpdateThrottleRequest.circuit_breaker:type_name -> penstock.goclient.v1.CircuitBreaker
-	25, // 18: penstock.goclient.v1.UpdateThrottleRequest.update_mask:type_name -> google.protobuf.FieldMask
-	5,  // 19: penstock.goclient.v1.UpdateThrottleResponse.throttle:type_name -> penstock.goclient.v1.Throttle
-	5,  // 20: penstock.goclient.v1.GetThrottleResponse.throttle:type_name -> penstock.goclient.v1.Throttle
-	5,  // 21: penstock.goclient.v1.ListThrottlesResponse.throttles:type_name -> penstock.goclient.v1.Throttle
-	21, // 22: penstock.goclient.v1.ReportCostRequest.costs:type_name -> penstock.goclient.v1.ReportCostRequest.CostsEntry
-	7,  // 23: penstock.goclient.v1.ThrottleService.CreateThrottle:input_type -> penstock.goclient.v1.CreateThrottleRequest
-	9,  // 24: penstock.goclient.v1.ThrottleService.UpdateThrottle:input_type -> penstock.goclient.v1.UpdateThrottleRequest
-	11, // 25: penstock.goclient.v1.ThrottleService.GetThrottle:input_type -> penstock.goclient.v1.GetThrottleRequest
-	13, // 26: penstock.goclient.v1.ThrottleService.ListThrottles:input_type -> penstock.goclient.v1.ListThrottlesRequest
-	15, // 27: penstock.goclient.v1.ThrottleService.DeleteThrottle:input_type -> penstock.goclient.v1.DeleteThrottleRequest
-	17, // 28: penstock.goclient.v1.ThrottleService.ResetThrottle:input_type -> penstock.goclient.v1.ResetThrottleRequest
-	19, // 29: penstock.goclient.v1.ThrottleService.ReportCost:input_type -> penstock.goclient.v1.ReportCostRequest
-	8,  // 30: penstock.goclient.v1.ThrottleService.CreateThrottle:output_type -> penstock.goclient.v1.CreateThrottleResponse
-	10, // 31: penstock.goclient.v1.ThrottleService.UpdateThrottle:output_type -> penstock.goclient.v1.UpdateThrottleResponse
-	12, // 32: penstock.goclient.v1.ThrottleService.GetThrottle:output_type -> penstock.goclient.v1.GetThrottleResponse
-	14, // 33: penstock.goclient.v1.ThrottleService.ListThrottles:output_type -> penstock.goclient.v1.ListThrottlesResponse
-	16, // 34: penstock.goclient.v1.ThrottleService.DeleteThrottle:output_type -> penstock.goclient.v1.DeleteThrottleResponse
-	18, // 35: penstock.goclient.v1.ThrottleService.ResetThrottle:output_type -> penstock.goclient.v1.ResetThrottleResponse
-	20, // 36: penstock.goclient.v1.ThrottleService.ReportCost:output_type -> penstock.goclient.v1.ReportCostResponse
-	30, // [30:37] is the sub-list for method output_type
-	23, // [23:30] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	2,  // 9: penstock.goclient.v1.ThrottleMeter.state:type_name -> penstock.goclient.v1.MeterState
+	23, // 10: penstock.goclient.v1.ThrottleMeter.open_time:type_name -> google.protobuf.Timestamp
+	1,  // 11: penstock.goclient.v1.ThrottleMeter.circuit:type_name -> penstock.goclient.v1.CircuitState
+	5,  // 12: penstock.goclient.v1.CreateThrottleRequest.throttle:type_name -> penstock.goclient.v1.Throttle
+	5,  // 13: penstock.goclient.v1.CreateThrottleResponse.throttle:type_name -> penstock.goclient.v1.Throttle
+	0,  // 14: penstock.goclient.v1.UpdateThrottleRequest.per:type_name -> penstock.goclient.v1.ThrottlePer
+	3,  // 15: penstock.goclient.v1.UpdateThrottleRequest.rate:type_name -> penstock.goclient.v1.ThrottleRate
+	4,  // 16: penstock.goclient.v1.UpdateThrottleRequest.circuit_breaker:type_name -> penstock.goclient.v1.CircuitBreaker
+	24, // 17: penstock.goclient.v1.UpdateThrottleRequest.update_mask:type_name -> google.protobuf.FieldMask
+	5,  // 18: penstock.goclient.v1.UpdateThrottleResponse.throttle:type_name -> penstock.goclient.v1.Throttle
+	5,  // 19: penstock.goclient.v1.GetThrottleResponse.throttle:type_name -> penstock.goclient.v1.Throttle
+	5,  // 20: penstock.goclient.v1.ListThrottlesResponse.throttles:type_name -> penstock.goclient.v1.Throttle
+	21, // 21: penstock.goclient.v1.ReportCostRequest.costs:type_name -> penstock.goclient.v1.ReportCostRequest.CostsEntry
+	7,  // 22: penstock.goclient.v1.ThrottleService.CreateThrottle:input_type -> penstock.goclient.v1.CreateThrottleRequest
+	9,  // 23: penstock.goclient.v1.ThrottleService.UpdateThrottle:input_type -> penstock.goclient.v1.UpdateThrottleRequest
+	11, // 24: penstock.goclient.v1.ThrottleService.GetThrottle:input_type -> penstock.goclient.v1.GetThrottleRequest
+	13, // 25: penstock.goclient.v1.ThrottleService.ListThrottles:input_type -> penstock.goclient.v1.ListThrottlesRequest
+	15, // 26: penstock.goclient.v1.ThrottleService.DeleteThrottle:input_type -> penstock.goclient.v1.DeleteThrottleRequest
+	17, // 27: penstock.goclient.v1.ThrottleService.ResetThrottle:input_type -> penstock.goclient.v1.ResetThrottleRequest
+	19, // 28: penstock.goclient.v1.ThrottleService.ReportCost:input_type -> penstock.goclient.v1.ReportCostRequest
+	8,  // 29: penstock.goclient.v1.ThrottleService.CreateThrottle:output_type -> penstock.goclient.v1.CreateThrottleResponse
+	10, // 30: penstock.goclient.v1.ThrottleService.UpdateThrottle:output_type -> penstock.goclient.v1.UpdateThrottleResponse
+	12, // 31: penstock.goclient.v1.ThrottleService.GetThrottle:output_type -> penstock.goclient.v1.GetThrottleResponse
+	14, // 32: penstock.goclient.v1.ThrottleService.ListThrottles:output_type -> penstock.goclient.v1.ListThrottlesResponse
+	16, // 33: penstock.goclient.v1.ThrottleService.DeleteThrottle:output_type -> penstock.goclient.v1.DeleteThrottleResponse
+	18, // 34: penstock.goclient.v1.ThrottleService.ResetThrottle:output_type -> penstock.goclient.v1.ResetThrottleResponse
+	20, // 35: penstock.goclient.v1.ThrottleService.ReportCost:output_type -> penstock.goclient.v1.ReportCostResponse
+	29, // [29:36] is the sub-list for method output_type
+	22, // [22:29] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_penstock_goclient_v1_throttle_service_proto_init() }
@@ -1634,7 +1650,6 @@ func file_penstock_goclient_v1_throttle_service_proto_init() {
 	if File_penstock_goclient_v1_throttle_service_proto != nil {
 		return
 	}
-	file_penstock_goclient_v1_task_proto_init()
 	file_penstock_goclient_v1_throttle_service_proto_msgTypes[1].OneofWrappers = []any{}
 	file_penstock_goclient_v1_throttle_service_proto_msgTypes[2].OneofWrappers = []any{}
 	file_penstock_goclient_v1_throttle_service_proto_msgTypes[6].OneofWrappers = []any{}

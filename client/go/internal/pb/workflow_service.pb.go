@@ -491,6 +491,8 @@ type Step struct {
 	Value         *ValueView             `protobuf:"bytes,31,opt,name=value,proto3" json:"value,omitempty"`
 	Required      bool                   `protobuf:"varint,32,opt,name=required,proto3" json:"required,omitempty"`
 	Cases         []*Step_Case           `protobuf:"bytes,33,rep,name=cases,proto3" json:"cases,omitempty"`
+	Retrying      uint32                 `protobuf:"varint,34,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	LastFailure   *StepFailure           `protobuf:"bytes,35,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -752,6 +754,20 @@ func (x *Step) GetRequired() bool {
 func (x *Step) GetCases() []*Step_Case {
 	if x != nil {
 		return x.Cases
+	}
+	return nil
+}
+
+func (x *Step) GetRetrying() uint32 {
+	if x != nil {
+		return x.Retrying
+	}
+	return 0
+}
+
+func (x *Step) GetLastFailure() *StepFailure {
+	if x != nil {
+		return x.LastFailure
 	}
 	return nil
 }
@@ -1194,6 +1210,7 @@ type SignalTaskRequest struct {
 	RequestId     string                 `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Type          string                 `protobuf:"bytes,7,opt,name=type,proto3" json:"type,omitempty"`
 	Group         *string                `protobuf:"bytes,8,opt,name=group,proto3,oneof" json:"group,omitempty"`
+	Step          string                 `protobuf:"bytes,9,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1284,6 +1301,13 @@ func (x *SignalTaskRequest) GetGroup() string {
 	return ""
 }
 
+func (x *SignalTaskRequest) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
 type SignalTaskResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
@@ -1332,6 +1356,7 @@ type RetryWorkflowRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TaskId        string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	FromStep      string                 `protobuf:"bytes,2,opt,name=from_step,json=fromStep,proto3" json:"from_step,omitempty"`
+	FailureTime   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=failure_time,json=failureTime,proto3" json:"failure_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1378,6 +1403,13 @@ func (x *RetryWorkflowRequest) GetFromStep() string {
 		return x.FromStep
 	}
 	return ""
+}
+
+func (x *RetryWorkflowRequest) GetFailureTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FailureTime
+	}
+	return nil
 }
 
 type RetryWorkflowResponse struct {
@@ -2976,7 +3008,7 @@ const file_penstock_goclient_v1_workflow_service_proto_rawDesc = "" +
 	"\x10signal_available\x18\x02 \x01(\bR\x0fsignalAvailable\x12\x1d\n" +
 	"\n" +
 	"steps_left\x18\x03 \x01(\rR\tstepsLeft\x12\x19\n" +
-	"\bcan_hold\x18\x04 \x01(\bR\acanHold\"\x9f\v\n" +
+	"\bcan_hold\x18\x04 \x01(\bR\acanHold\"\x81\f\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1e.penstock.goclient.v1.StepKindR\x04kind\x125\n" +
@@ -3016,7 +3048,9 @@ const file_penstock_goclient_v1_workflow_service_proto_rawDesc = "" +
 	"\aresults\x18\x1e \x03(\v2\x1f.penstock.goclient.v1.StepChildR\aresults\x125\n" +
 	"\x05value\x18\x1f \x01(\v2\x1f.penstock.goclient.v1.ValueViewR\x05value\x12\x1a\n" +
 	"\brequired\x18  \x01(\bR\brequired\x125\n" +
-	"\x05cases\x18! \x03(\v2\x1f.penstock.goclient.v1.Step.CaseR\x05cases\x1ab\n" +
+	"\x05cases\x18! \x03(\v2\x1f.penstock.goclient.v1.Step.CaseR\x05cases\x12\x1a\n" +
+	"\bretrying\x18\" \x01(\rR\bretrying\x12D\n" +
+	"\flast_failure\x18# \x01(\v2!.penstock.goclient.v1.StepFailureR\vlastFailure\x1ab\n" +
 	"\x04Case\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1e.penstock.goclient.v1.StepKindR\x04kind\x12\x12\n" +
@@ -3055,7 +3089,7 @@ const file_penstock_goclient_v1_workflow_service_proto_rawDesc = "" +
 	"\x18ListStepChildrenResponse\x12;\n" +
 	"\bchildren\x18\x01 \x03(\v2\x1f.penstock.goclient.v1.StepChildR\bchildren\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\rR\n" +
-	"nextOffset\"\x84\x02\n" +
+	"nextOffset\"\x98\x02\n" +
 	"\x11SignalTaskRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1d\n" +
@@ -3066,13 +3100,15 @@ const file_penstock_goclient_v1_workflow_service_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x06 \x01(\tR\trequestId\x12\x12\n" +
 	"\x04type\x18\a \x01(\tR\x04type\x12\x19\n" +
-	"\x05group\x18\b \x01(\tH\x00R\x05group\x88\x01\x01B\b\n" +
+	"\x05group\x18\b \x01(\tH\x00R\x05group\x88\x01\x01\x12\x12\n" +
+	"\x04step\x18\t \x01(\tR\x04stepB\b\n" +
 	"\x06_group\"-\n" +
 	"\x12SignalTaskResponse\x12\x17\n" +
-	"\atask_id\x18\x01 \x01(\tR\x06taskId\"L\n" +
+	"\atask_id\x18\x01 \x01(\tR\x06taskId\"\x8b\x01\n" +
 	"\x14RetryWorkflowRequest\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1b\n" +
-	"\tfrom_step\x18\x02 \x01(\tR\bfromStep\"1\n" +
+	"\tfrom_step\x18\x02 \x01(\tR\bfromStep\x12=\n" +
+	"\ffailure_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vfailureTime\"1\n" +
 	"\x15RetryWorkflowResponse\x12\x18\n" +
 	"\awarning\x18\x01 \x01(\tR\awarning\"\x8d\x01\n" +
 	"\x10ReadStepsRequest\x12\x17\n" +
@@ -3273,9 +3309,10 @@ var file_penstock_goclient_v1_workflow_service_proto_goTypes = []any{
 	(*TaskError)(nil),                        // 42: penstock.goclient.v1.TaskError
 	(WorkflowStep_When)(0),                   // 43: penstock.goclient.v1.WorkflowStep.When
 	(*TaskSpec)(nil),                         // 44: penstock.goclient.v1.TaskSpec
-	(TaskState)(0),                           // 45: penstock.goclient.v1.TaskState
-	(*RetryPolicy)(nil),                      // 46: penstock.goclient.v1.RetryPolicy
-	(CoolScope)(0),                           // 47: penstock.goclient.v1.CoolScope
+	(*StepFailure)(nil),                      // 45: penstock.goclient.v1.StepFailure
+	(TaskState)(0),                           // 46: penstock.goclient.v1.TaskState
+	(*RetryPolicy)(nil),                      // 47: penstock.goclient.v1.RetryPolicy
+	(CoolScope)(0),                           // 48: penstock.goclient.v1.CoolScope
 }
 var file_penstock_goclient_v1_workflow_service_proto_depIdxs = []int32{
 	2,  // 0: penstock.goclient.v1.ValueView.extent:type_name -> penstock.goclient.v1.ValueView.Extent
@@ -3294,79 +3331,81 @@ var file_penstock_goclient_v1_workflow_service_proto_depIdxs = []int32{
 	8,  // 13: penstock.goclient.v1.Step.results:type_name -> penstock.goclient.v1.StepChild
 	4,  // 14: penstock.goclient.v1.Step.value:type_name -> penstock.goclient.v1.ValueView
 	30, // 15: penstock.goclient.v1.Step.cases:type_name -> penstock.goclient.v1.Step.Case
-	1,  // 16: penstock.goclient.v1.StepChild.state:type_name -> penstock.goclient.v1.StepState
-	3,  // 17: penstock.goclient.v1.StepChild.result:type_name -> penstock.goclient.v1.StepValue
-	42, // 18: penstock.goclient.v1.StepChild.error:type_name -> penstock.goclient.v1.TaskError
-	4,  // 19: penstock.goclient.v1.StepChild.value:type_name -> penstock.goclient.v1.ValueView
-	44, // 20: penstock.goclient.v1.ValidateWorkflowRequest.task:type_name -> penstock.goclient.v1.TaskSpec
-	7,  // 21: penstock.goclient.v1.GetWorkflowResponse.steps:type_name -> penstock.goclient.v1.Step
-	31, // 22: penstock.goclient.v1.GetWorkflowResponse.unread_signals:type_name -> penstock.goclient.v1.GetWorkflowResponse.UnreadSignal
-	45, // 23: penstock.goclient.v1.GetWorkflowResponse.ending:type_name -> penstock.goclient.v1.TaskState
-	1,  // 24: penstock.goclient.v1.ListStepChildrenRequest.state:type_name -> penstock.goclient.v1.StepState
-	8,  // 25: penstock.goclient.v1.ListStepChildrenResponse.children:type_name -> penstock.goclient.v1.StepChild
-	3,  // 26: penstock.goclient.v1.SignalTaskRequest.value:type_name -> penstock.goclient.v1.StepValue
-	7,  // 27: penstock.goclient.v1.ReadStepsResponse.steps:type_name -> penstock.goclient.v1.Step
-	6,  // 28: penstock.goclient.v1.ReadStepsResponse.history:type_name -> penstock.goclient.v1.StepHistory
-	32, // 29: penstock.goclient.v1.ApplyStepRequest.run:type_name -> penstock.goclient.v1.ApplyStepRequest.Run
-	40, // 30: penstock.goclient.v1.ApplyStepRequest.sleep:type_name -> google.protobuf.Duration
-	36, // 31: penstock.goclient.v1.ApplyStepRequest.signal:type_name -> penstock.goclient.v1.ApplyStepRequest.Signal
-	44, // 32: penstock.goclient.v1.ApplyStepRequest.call:type_name -> penstock.goclient.v1.TaskSpec
-	37, // 33: penstock.goclient.v1.ApplyStepRequest.map:type_name -> penstock.goclient.v1.ApplyStepRequest.Map
-	33, // 34: penstock.goclient.v1.ApplyStepRequest.start:type_name -> penstock.goclient.v1.ApplyStepRequest.Start
-	34, // 35: penstock.goclient.v1.ApplyStepRequest.select:type_name -> penstock.goclient.v1.ApplyStepRequest.Select
-	44, // 36: penstock.goclient.v1.ApplyStepRequest.deferred:type_name -> penstock.goclient.v1.TaskSpec
-	35, // 37: penstock.goclient.v1.ApplyStepRequest.poll:type_name -> penstock.goclient.v1.ApplyStepRequest.Poll
-	5,  // 38: penstock.goclient.v1.ApplyStepRequest.origin:type_name -> penstock.goclient.v1.StepOrigin
-	7,  // 39: penstock.goclient.v1.ApplyStepResponse.step:type_name -> penstock.goclient.v1.Step
-	6,  // 40: penstock.goclient.v1.ApplyStepResponse.history:type_name -> penstock.goclient.v1.StepHistory
-	7,  // 41: penstock.goclient.v1.ApplyStepResponse.ended:type_name -> penstock.goclient.v1.Step
-	40, // 42: penstock.goclient.v1.ApplyStepResponse.run_timeout:type_name -> google.protobuf.Duration
-	8,  // 43: penstock.goclient.v1.ReadStepResultsResponse.children:type_name -> penstock.goclient.v1.StepChild
-	3,  // 44: penstock.goclient.v1.CallbackOutcome.complete:type_name -> penstock.goclient.v1.StepValue
-	40, // 45: penstock.goclient.v1.OpenCallbackRequest.timeout:type_name -> google.protobuf.Duration
-	25, // 46: penstock.goclient.v1.OpenCallbackResponse.outcome:type_name -> penstock.goclient.v1.CallbackOutcome
-	25, // 47: penstock.goclient.v1.FinishCallbackRequest.outcome:type_name -> penstock.goclient.v1.CallbackOutcome
-	0,  // 48: penstock.goclient.v1.Step.Case.kind:type_name -> penstock.goclient.v1.StepKind
-	41, // 49: penstock.goclient.v1.GetWorkflowResponse.UnreadSignal.send_time:type_name -> google.protobuf.Timestamp
-	4,  // 50: penstock.goclient.v1.GetWorkflowResponse.UnreadSignal.value:type_name -> penstock.goclient.v1.ValueView
-	3,  // 51: penstock.goclient.v1.ApplyStepRequest.Run.result:type_name -> penstock.goclient.v1.StepValue
-	40, // 52: penstock.goclient.v1.ApplyStepRequest.Run.duration:type_name -> google.protobuf.Duration
-	42, // 53: penstock.goclient.v1.ApplyStepRequest.Run.error:type_name -> penstock.goclient.v1.TaskError
-	46, // 54: penstock.goclient.v1.ApplyStepRequest.Run.retry_policy:type_name -> penstock.goclient.v1.RetryPolicy
-	44, // 55: penstock.goclient.v1.ApplyStepRequest.Run.follow_ups:type_name -> penstock.goclient.v1.TaskSpec
-	40, // 56: penstock.goclient.v1.ApplyStepRequest.Run.retry_after:type_name -> google.protobuf.Duration
-	47, // 57: penstock.goclient.v1.ApplyStepRequest.Run.cool:type_name -> penstock.goclient.v1.CoolScope
-	38, // 58: penstock.goclient.v1.ApplyStepRequest.Start.named_costs:type_name -> penstock.goclient.v1.ApplyStepRequest.Start.NamedCostsEntry
-	39, // 59: penstock.goclient.v1.ApplyStepRequest.Select.cases:type_name -> penstock.goclient.v1.ApplyStepRequest.Select.Case
-	40, // 60: penstock.goclient.v1.ApplyStepRequest.Signal.timeout:type_name -> google.protobuf.Duration
-	44, // 61: penstock.goclient.v1.ApplyStepRequest.Map.tasks:type_name -> penstock.goclient.v1.TaskSpec
-	40, // 62: penstock.goclient.v1.ApplyStepRequest.Select.Case.sleep:type_name -> google.protobuf.Duration
-	44, // 63: penstock.goclient.v1.ApplyStepRequest.Select.Case.call:type_name -> penstock.goclient.v1.TaskSpec
-	9,  // 64: penstock.goclient.v1.WorkflowService.ValidateWorkflow:input_type -> penstock.goclient.v1.ValidateWorkflowRequest
-	11, // 65: penstock.goclient.v1.WorkflowService.GetWorkflow:input_type -> penstock.goclient.v1.GetWorkflowRequest
-	13, // 66: penstock.goclient.v1.WorkflowService.ListStepChildren:input_type -> penstock.goclient.v1.ListStepChildrenRequest
-	15, // 67: penstock.goclient.v1.WorkflowService.SignalTask:input_type -> penstock.goclient.v1.SignalTaskRequest
-	17, // 68: penstock.goclient.v1.WorkflowService.RetryWorkflow:input_type -> penstock.goclient.v1.RetryWorkflowRequest
-	19, // 69: penstock.goclient.v1.WorkflowService.ReadSteps:input_type -> penstock.goclient.v1.ReadStepsRequest
-	21, // 70: penstock.goclient.v1.WorkflowService.ApplyStep:input_type -> penstock.goclient.v1.ApplyStepRequest
-	23, // 71: penstock.goclient.v1.WorkflowService.ReadStepResults:input_type -> penstock.goclient.v1.ReadStepResultsRequest
-	26, // 72: penstock.goclient.v1.WorkflowService.OpenCallback:input_type -> penstock.goclient.v1.OpenCallbackRequest
-	28, // 73: penstock.goclient.v1.WorkflowService.FinishCallback:input_type -> penstock.goclient.v1.FinishCallbackRequest
-	10, // 74: penstock.goclient.v1.WorkflowService.ValidateWorkflow:output_type -> penstock.goclient.v1.ValidateWorkflowResponse
-	12, // 75: penstock.goclient.v1.WorkflowService.GetWorkflow:output_type -> penstock.goclient.v1.GetWorkflowResponse
-	14, // 76: penstock.goclient.v1.WorkflowService.ListStepChildren:output_type -> penstock.goclient.v1.ListStepChildrenResponse
-	16, // 77: penstock.goclient.v1.WorkflowService.SignalTask:output_type -> penstock.goclient.v1.SignalTaskResponse
-	18, // 78: penstock.goclient.v1.WorkflowService.RetryWorkflow:output_type -> penstock.goclient.v1.RetryWorkflowResponse
-	20, // 79: penstock.goclient.v1.WorkflowService.ReadSteps:output_type -> penstock.goclient.v1.ReadStepsResponse
-	22, // 80: penstock.goclient.v1.WorkflowService.ApplyStep:output_type -> penstock.goclient.v1.ApplyStepResponse
-	24, // 81: penstock.goclient.v1.WorkflowService.ReadStepResults:output_type -> penstock.goclient.v1.ReadStepResultsResponse
-	27, // 82: penstock.goclient.v1.WorkflowService.OpenCallback:output_type -> penstock.goclient.v1.OpenCallbackResponse
-	29, // 83: penstock.goclient.v1.WorkflowService.FinishCallback:output_type -> penstock.goclient.v1.FinishCallbackResponse
-	74, // [74:84] is the sub-list for method output_type
-	64, // [64:74] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	45, // 16: penstock.goclient.v1.Step.last_failure:type_name -> penstock.goclient.v1.StepFailure
+	1,  // 17: penstock.goclient.v1.StepChild.state:type_name -> penstock.goclient.v1.StepState
+	3,  // 18: penstock.goclient.v1.StepChild.result:type_name -> penstock.goclient.v1.StepValue
+	42, // 19: penstock.goclient.v1.StepChild.error:type_name -> penstock.goclient.v1.TaskError
+	4,  // 20: penstock.goclient.v1.StepChild.value:type_name -> penstock.goclient.v1.ValueView
+	44, // 21: penstock.goclient.v1.ValidateWorkflowRequest.task:type_name -> penstock.goclient.v1.TaskSpec
+	7,  // 22: penstock.goclient.v1.GetWorkflowResponse.steps:type_name -> penstock.goclient.v1.Step
+	31, // 23: penstock.goclient.v1.GetWorkflowResponse.unread_signals:type_name -> penstock.goclient.v1.GetWorkflowResponse.UnreadSignal
+	46, // 24: penstock.goclient.v1.GetWorkflowResponse.ending:type_name -> penstock.goclient.v1.TaskState
+	1,  // 25: penstock.goclient.v1.ListStepChildrenRequest.state:type_name -> penstock.goclient.v1.StepState
+	8,  // 26: penstock.goclient.v1.ListStepChildrenResponse.children:type_name -> penstock.goclient.v1.StepChild
+	3,  // 27: penstock.goclient.v1.SignalTaskRequest.value:type_name -> penstock.goclient.v1.StepValue
+	41, // 28: penstock.goclient.v1.RetryWorkflowRequest.failure_time:type_name -> google.protobuf.Timestamp
+	7,  // 29: penstock.goclient.v1.ReadStepsResponse.steps:type_name -> penstock.goclient.v1.Step
+	6,  // 30: penstock.goclient.v1.ReadStepsResponse.history:type_name -> penstock.goclient.v1.StepHistory
+	32, // 31: penstock.goclient.v1.ApplyStepRequest.run:type_name -> penstock.goclient.v1.ApplyStepRequest.Run
+	40, // 32: penstock.goclient.v1.ApplyStepRequest.sleep:type_name -> google.protobuf.Duration
+	36, // 33: penstock.goclient.v1.ApplyStepRequest.signal:type_name -> penstock.goclient.v1.ApplyStepRequest.Signal
+	44, // 34: penstock.goclient.v1.ApplyStepRequest.call:type_name -> penstock.goclient.v1.TaskSpec
+	37, // 35: penstock.goclient.v1.ApplyStepRequest.map:type_name -> penstock.goclient.v1.ApplyStepRequest.Map
+	33, // 36: penstock.goclient.v1.ApplyStepRequest.start:type_name -> penstock.goclient.v1.ApplyStepRequest.Start
+	34, // 37: penstock.goclient.v1.ApplyStepRequest.select:type_name -> penstock.goclient.v1.ApplyStepRequest.Select
+	44, // 38: penstock.goclient.v1.ApplyStepRequest.deferred:type_name -> penstock.goclient.v1.TaskSpec
+	35, // 39: penstock.goclient.v1.ApplyStepRequest.poll:type_name -> penstock.goclient.v1.ApplyStepRequest.Poll
+	5,  // 40: penstock.goclient.v1.ApplyStepRequest.origin:type_name -> penstock.goclient.v1.StepOrigin
+	7,  // 41: penstock.goclient.v1.ApplyStepResponse.step:type_name -> penstock.goclient.v1.Step
+	6,  // 42: penstock.goclient.v1.ApplyStepResponse.history:type_name -> penstock.goclient.v1.StepHistory
+	7,  // 43: penstock.goclient.v1.ApplyStepResponse.ended:type_name -> penstock.goclient.v1.Step
+	40, // 44: penstock.goclient.v1.ApplyStepResponse.run_timeout:type_name -> google.protobuf.Duration
+	8,  // 45: penstock.goclient.v1.ReadStepResultsResponse.children:type_name -> penstock.goclient.v1.StepChild
+	3,  // 46: penstock.goclient.v1.CallbackOutcome.complete:type_name -> penstock.goclient.v1.StepValue
+	40, // 47: penstock.goclient.v1.OpenCallbackRequest.timeout:type_name -> google.protobuf.Duration
+	25, // 48: penstock.goclient.v1.OpenCallbackResponse.outcome:type_name -> penstock.goclient.v1.CallbackOutcome
+	25, // 49: penstock.goclient.v1.FinishCallbackRequest.outcome:type_name -> penstock.goclient.v1.CallbackOutcome
+	0,  // 50: penstock.goclient.v1.Step.Case.kind:type_name -> penstock.goclient.v1.StepKind
+	41, // 51: penstock.goclient.v1.GetWorkflowResponse.UnreadSignal.send_time:type_name -> google.protobuf.Timestamp
+	4,  // 52: penstock.goclient.v1.GetWorkflowResponse.UnreadSignal.value:type_name -> penstock.goclient.v1.ValueView
+	3,  // 53: penstock.goclient.v1.ApplyStepRequest.Run.result:type_name -> penstock.goclient.v1.StepValue
+	40, // 54: penstock.goclient.v1.ApplyStepRequest.Run.duration:type_name -> google.protobuf.Duration
+	42, // 55: penstock.goclient.v1.ApplyStepRequest.Run.error:type_name -> penstock.goclient.v1.TaskError
+	47, // 56: penstock.goclient.v1.ApplyStepRequest.Run.retry_policy:type_name -> penstock.goclient.v1.RetryPolicy
+	44, // 57: penstock.goclient.v1.ApplyStepRequest.Run.follow_ups:type_name -> penstock.goclient.v1.TaskSpec
+	40, // 58: penstock.goclient.v1.ApplyStepRequest.Run.retry_after:type_name -> google.protobuf.Duration
+	48, // 59: penstock.goclient.v1.ApplyStepRequest.Run.cool:type_name -> penstock.goclient.v1.CoolScope
+	38, // 60: penstock.goclient.v1.ApplyStepRequest.Start.named_costs:type_name -> penstock.goclient.v1.ApplyStepRequest.Start.NamedCostsEntry
+	39, // 61: penstock.goclient.v1.ApplyStepRequest.Select.cases:type_name -> penstock.goclient.v1.ApplyStepRequest.Select.Case
+	40, // 62: penstock.goclient.v1.ApplyStepRequest.Signal.timeout:type_name -> google.protobuf.Duration
+	44, // 63: penstock.goclient.v1.ApplyStepRequest.Map.tasks:type_name -> penstock.goclient.v1.TaskSpec
+	40, // 64: penstock.goclient.v1.ApplyStepRequest.Select.Case.sleep:type_name -> google.protobuf.Duration
+	44, // 65: penstock.goclient.v1.ApplyStepRequest.Select.Case.call:type_name -> penstock.goclient.v1.TaskSpec
+	9,  // 66: penstock.goclient.v1.WorkflowService.ValidateWorkflow:input_type -> penstock.goclient.v1.ValidateWorkflowRequest
+	11, // 67: penstock.goclient.v1.WorkflowService.GetWorkflow:input_type -> penstock.goclient.v1.GetWorkflowRequest
+	13, // 68: penstock.goclient.v1.WorkflowService.ListStepChildren:input_type -> penstock.goclient.v1.ListStepChildrenRequest
+	15, // 69: penstock.goclient.v1.WorkflowService.SignalTask:input_type -> penstock.goclient.v1.SignalTaskRequest
+	17, // 70: penstock.goclient.v1.WorkflowService.RetryWorkflow:input_type -> penstock.goclient.v1.RetryWorkflowRequest
+	19, // 71: penstock.goclient.v1.WorkflowService.ReadSteps:input_type -> penstock.goclient.v1.ReadStepsRequest
+	21, // 72: penstock.goclient.v1.WorkflowService.ApplyStep:input_type -> penstock.goclient.v1.ApplyStepRequest
+	23, // 73: penstock.goclient.v1.WorkflowService.ReadStepResults:input_type -> penstock.goclient.v1.ReadStepResultsRequest
+	26, // 74: penstock.goclient.v1.WorkflowService.OpenCallback:input_type -> penstock.goclient.v1.OpenCallbackRequest
+	28, // 75: penstock.goclient.v1.WorkflowService.FinishCallback:input_type -> penstock.goclient.v1.FinishCallbackRequest
+	10, // 76: penstock.goclient.v1.WorkflowService.ValidateWorkflow:output_type -> penstock.goclient.v1.ValidateWorkflowResponse
+	12, // 77: penstock.goclient.v1.WorkflowService.GetWorkflow:output_type -> penstock.goclient.v1.GetWorkflowResponse
+	14, // 78: penstock.goclient.v1.WorkflowService.ListStepChildren:output_type -> penstock.goclient.v1.ListStepChildrenResponse
+	16, // 79: penstock.goclient.v1.WorkflowService.SignalTask:output_type -> penstock.goclient.v1.SignalTaskResponse
+	18, // 80: penstock.goclient.v1.WorkflowService.RetryWorkflow:output_type -> penstock.goclient.v1.RetryWorkflowResponse
+	20, // 81: penstock.goclient.v1.WorkflowService.ReadSteps:output_type -> penstock.goclient.v1.ReadStepsResponse
+	22, // 82: penstock.goclient.v1.WorkflowService.ApplyStep:output_type -> penstock.goclient.v1.ApplyStepResponse
+	24, // 83: penstock.goclient.v1.WorkflowService.ReadStepResults:output_type -> penstock.goclient.v1.ReadStepResultsResponse
+	27, // 84: penstock.goclient.v1.WorkflowService.OpenCallback:output_type -> penstock.goclient.v1.OpenCallbackResponse
+	29, // 85: penstock.goclient.v1.WorkflowService.FinishCallback:output_type -> penstock.goclient.v1.FinishCallbackResponse
+	76, // [76:86] is the sub-list for method output_type
+	66, // [66:76] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_penstock_goclient_v1_workflow_service_proto_init() }

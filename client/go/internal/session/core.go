@@ -211,8 +211,8 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 			c.noteFailure(o)
 			c.noteEnd(o.run, o.message)
 		}
-		if o.checkpoint != nil {
-			c.progress[o.message.TaskId] = &pb.ProgressReport{TaskId: o.message.TaskId, FencingToken: o.message.FencingToken, Checkpoint: o.checkpoint, FollowUps: o.followUps}
+		if o.lastReport != nil {
+			c.progress[o.message.TaskId] = proto.CloneOf(o.lastReport)
 		}
 	}
 	for id, run := range c.runs {

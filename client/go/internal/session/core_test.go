@@ -274,7 +274,7 @@ func TestWordsGoBeforeTheOutcomeAndAgainAfterACut(t *testing.T) {
 	s.finish("a", failed("x", "oh", ""))
 	s.core.OnDisconnected()
 	s.welcome(&pb.Welcome{SessionId: "s", Resumed: true})
-	s.expect("the checkpoint again", s.frame(), "credit=1 progress:a=0,,7 failed:a #1")
+	s.expect("the checkpoint again", s.frame(), "credit=1 progress:a=100,half,7 failed:a #1")
 	if err := s.core.OnCheckpoint(run, make([]byte, 64<<10+1), FollowUps{}); err == nil || !strings.Contains(err.Error(), "limits.checkpoint") {
 		t.Errorf("a large checkpoint: %v", err)
 	}

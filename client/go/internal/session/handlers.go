@@ -131,15 +131,11 @@ func (c *Core) report(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	if o.ran && !isCompleted(message) { // which counts once it is settled
 		c.noteEnd(run, message)
 	}
-	id := run.Delivery.TaskId
-	// Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
-	if isCompleted(message) {
-		delete(c.progress, id)
-	} else {
-		o.checkpoint, o.followUps = run.Checkpoint()
-		suspended := len(message.GetSnoozed().GetSteps()) > 0 // the task then keeps its progress
-		if told := c.progress[id]; told != nil && told.Checkpoint == nil && !suspended {
-			delete(c.progress, id)
+	o.lastReport = run.report
+	if last := run.report; last != nil && isCompleted(message) { // no attempt follows that needs the checkpoint
+		o.lastReport = &pb.ProgressReport{TaskId: last.TaskId, FencingToken: last.FencingToken, Percent: last.Percent, Text: last.Text}
+		if c.progress[last.TaskId] != nil {
+			c.progress[last.TaskId] = o.lastReport
 		}
 	}
 	c.pending = append(c.pending, o)

@@ -145,9 +145,8 @@ type outcome struct {
 	sent    bool
 	resent  bool // so a refusal may follow from its first copy
 	verdict Verdict
-	// What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
-	checkpoint []byte
-	followUps  []*pb.TaskSpec
+	// The last progress and the checkpoint. They are sent again if the connection breaks before the acknowledgement.
+	lastReport *pb.ProgressReport
 }
 
 // sizeOf is an upper bound of what an outcome takes in a frame.

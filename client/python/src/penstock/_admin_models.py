@@ -174,6 +174,20 @@ class QueueStats:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
+class Finding:
+    """A current condition that an operator should know about: docs/reference/findings.md."""
+
+    code: str
+    severity: Literal["problem", "notice"]
+    subject: str
+    type: str
+    """The task type, if the finding concerns only one."""
+    cause: str
+    command: str
+    """The command to run next."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
 class Queue:
     """A queue with its settings in force."""
 
@@ -188,6 +202,8 @@ class Queue:
     """The queues that have this one as their `dead_letter_queue`."""
     chosen_settings: list[str] = field(default_factory=list)
     """The settings that were set for this queue, such as "retry_policy.max_attempts". The others follow the broker."""
+    findings: list[Finding] = field(default_factory=list)
+    """What `penstock status` reports about this queue."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -210,6 +226,18 @@ class ScheduleTimes:
     time_zone: str
     start_time: datetime | None
     end_time: datetime | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ScheduleRun:
+    """A task that a schedule has enqueued, and its outcome so far."""
+
+    task_id: str
+    tick_time: datetime | None
+    state: TaskState
+    failed_attempts: int
+    error: str
+    """The start of the last error. Empty once the task has completed."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -236,6 +264,13 @@ class Schedule:
     error_time: datetime | None
     suspended: bool = False
     """It does not fire, because the workers that declared it were replaced by workers that do not."""
+    runs: list[ScheduleRun] = field(default_factory=list)
+    """The most recent runs, newest first."""
+    failed_runs: int = 0
+    """The runs that have failed since the last success or pause."""
+    last_run_error: str = ""
+    declared_by: str = ""
+    """A connected worker whose code declares the schedule, which therefore cannot be updated or deleted."""
 
 
 class ThrottleRate(TypedDict, total=False):
@@ -286,6 +321,7 @@ class ThrottleMeter:
     circuit: Literal["closed", "open", "half_open"] | None = None
     failures: int = 0
     """The failed attempts in the window of a closed circuit."""
+    throttled_tasks: int = 0
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -311,6 +347,18 @@ class Throttle:
     open_circuits: int = 0
     """The circuits that are open or half-open."""
     unit: str = ""
+    throttled_tasks: int = 0
+    """The available tasks that it holds back. Lists omit it."""
+    more_throttled_tasks: bool = False
+    """Whether those counts are lower bounds."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class StateCount:
+    """The number of tasks in one state."""
+
+    state: TaskState
+    count: int
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -337,3 +385,11 @@ class BulkJob:
     """The skipped tasks that were not redriven because a newer task has their unique key."""
     expired: int = 0
     """The skipped tasks that were not redriven because they have expired."""
+    not_due: int | None = None
+    """For a retry without states: the scheduled and snoozed tasks that it has left waiting."""
+    asked_to_stop: int = 0
+    """The changed tasks that were running, so that a cancellation only asked them to stop."""
+    without_input: int = 0
+    """The tasks that cannot be rerun because their input was not kept."""
+    matched_states: list[StateCount] = field(default_factory=list, hash=False)
+    """For a dry run: the matched tasks by state."""

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+from penstock._intercept import Watch
 from penstock._link import Link
 from penstock._loop import waiter
 from penstock._streams import Stream, Waiting
@@ -46,6 +47,9 @@ class _WaitingOnLoop(Waiting):
     async def for_test_queue(self, call: Callable[[], bytes]) -> bytes:
         message: bytes = await _result_of(lambda done: on_own_thread(call, done))  # it may run handlers
         return message
+
+    async def for_test_watch(self, watch: Watch) -> bytes:
+        return await watch.aread()
 
     async def for_fork(self) -> None:
         await _result_of(lambda done: self._connection.run(lambda: done(None)))

@@ -20,7 +20,7 @@ from penstock import _backoff, _fork, _intercept, _protocol, _timer, _token
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._gevent import start_daemon
-from penstock._status import NotTaken, in_doubt, is_refused_for_now
+from penstock._status import WrongPort, in_doubt, is_not_taken, is_refused_for_now
 from penstock.errors import (
     Cancelled,
     DeadlineExceeded,
@@ -75,6 +75,7 @@ class Calls:
         connection = self.connection
         attempts: Attempts | None = None
         made: Any = None
+        sent = False  # an attempt may have been applied
         while True:
             if connection.token.function is not None:
                 try:
@@ -114,6 +115,7 @@ class Calls:
             finally:
                 made = None  # nothing of gRPC's may be left when the process is forked
                 connection.end()
+            sent = sent or not (checking or is_not_taken(error))
             if connection.closed:
                 raise Cancelled("the client was closed; the outcome is unknown")
             if isinstance(error, Cancelled) and connection.generation != generation:
@@ -127,7 +129,11 @@ class Calls:
                 on_failure(error, way)
             if attempts is None:
                 attempts = Attempts(self, method, deadline, gives_up)
-            again = attempts.after(error, way)
+            try:
+                again = attempts.after(error, way)
+            except DeadlineExceeded as final:
+                final._not_sent = not sent
+                raise
             while True:
                 if connection.closing.wait(again - monotonic()):
                     raise Cancelled("the client was closed; the outcome is unknown")
@@ -179,9 +185,10 @@ class Attempts:
             error = self._refusal  # says more, and nothing was done
         if isinstance(error, PermissionDenied) and self._in_doubt:
             raise in_doubt(error)
+        if isinstance(error, WrongPort):
+            raise error
         refused = is_refused_for_now(error)
-        not_sent = isinstance(error, Unavailable) and error._not_sent
-        not_taken = isinstance(error, NotTaken) or not_sent
+        not_taken = is_not_taken(error)
         away = not_taken or (isinstance(error, Unavailable) and not self._method.once)
         self._in_doubt |= away and not not_taken
         connection = self._calls.connection

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import logging
 import os
-import re
 import sys
 import threading
 from collections.abc import Callable, Mapping
@@ -13,6 +12,7 @@ from typing import Any, NoReturn
 
 from penstock import _reload
 from penstock._current import log_to_stderr
+from penstock._flag_values import parse_duration, parse_size
 from penstock._times import to_seconds
 from penstock._worker import Worker
 from penstock.errors import Error, WorkerStuck
@@ -21,7 +21,6 @@ _EXIT_USAGE = 2
 _EXIT_STUCK = 70
 # How long the interpreter's normal exit may take while handlers still run.
 _EXIT_WAIT = 5.0
-_UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
 # Flags that override the `Worker` argument of the same name.
 _OVERRIDES = (
     "concurrency", "prefetch", "name", "drain_grace", "max_stuck", "max_tasks_per_child", "max_memory_per_child",
@@ -50,11 +49,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="preload even if the import leaves threads or connections",
     )
     add("--max-tasks-per-child", metavar="N", type=int, help="replace a child process after N tasks")
-    add("--max-memory-per-child", metavar="SIZE", type=_size, help="replace a child process above SIZE, such as 512MiB")
+    add(
+        "--max-memory-per-child",
+        metavar="SIZE",
+        type=parse_size,
+        help="replace a child process above SIZE, such as 512MiB",
+    )
     add("--prefetch", metavar="N", type=int, help="hold N tasks in addition to the running ones")
     add("--pre", dest="prefetch", type=int, help=argparse.SUPPRESS)  # an abbreviation from before --preload
     add("--max-stuck", metavar="N", type=int, help="exit with code 70 when more than N handlers are stuck")
-    add("--drain-grace", metavar="SECONDS", type=float, help="wait this long for running tasks at shutdown")
+    add("--drain-grace", metavar="DURATION", type=parse_duration, help="wait this long for running tasks at shutdown")
     add("--name", help="show this worker name to operators")
     add("--health-address", metavar="HOST:PORT", help="serve /healthz, /readyz and /metrics at this address")
     add("--reload", action="store_true", help="restart when a Python file changes (for development)")
@@ -64,13 +68,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def _names(text: str) -> list[str]:
     return [name.strip() for name in text.split(",")]
-
-
-def _size(text: str) -> int:
-    match = re.fullmatch(r"(\d+) ?([KMG]iB)", text)
-    if match is None:
-        raise argparse.ArgumentTypeError(f"expected a number with KiB, MiB or GiB, such as 512MiB, got {text!r}")
-    return int(match[1]) * _UNITS[match[2]]
 
 
 def fail(message: str, code: int = _EXIT_USAGE) -> NoReturn:

@@ -16,7 +16,7 @@ from penstock._clock import monotonic
 from penstock._link import Link
 from penstock._redial import FIRST_TIMEOUT, LONGEST_TIMEOUT, Redial
 from penstock._route import Route, Turn, is_dns_name, is_loopback, read_addresses
-from penstock._status import NotTaken, error_of
+from penstock._status import NotTaken, WrongPort, error_of
 from penstock._tls import Tls as Tls
 from penstock._tls import TlsOption, check_plaintext, credentials_for
 from penstock._token import Token
@@ -33,6 +33,8 @@ _DETOURS = 4
 _CONNECTING = 0.25
 # Failures that name no leader replace a channel at most this often, in seconds.
 _RENEW_INTERVAL = 0.25
+# How gRPC reports an HTTP/1.1 response.
+_HTTP1_REPLY = "Trying to connect an http1.x server"
 
 
 def default_endpoint() -> str:
@@ -141,6 +143,11 @@ class Connection:
         error = error_of(call, way.turn.address, in_cluster=way.link.in_cluster)
         if isinstance(error, Cancelled) and way.link.stood_still:
             error = Unavailable(f"broker at {way.turn.address}: the connection stopped responding")
+        if _HTTP1_REPLY in error.message and not (self.protocol_checked or way.link.in_cluster):
+            return WrongPort(
+                f"{way.turn.address} speaks HTTP/1.1, not gRPC, and may be the dashboard's port; "
+                "set the endpoint to the broker's grpc.address (port 7420 by default)"
+            )
         if isinstance(error, Unauthenticated) or (isinstance(error, Unavailable) and not error._not_sent):
             self.token.expire()
         if isinstance(error, Unavailable):

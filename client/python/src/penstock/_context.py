@@ -28,7 +28,7 @@ from penstock._outgoing import write_follow_up
 from penstock._output.writer import Writer
 from penstock._times import Seconds, to_datetime, to_seconds
 from penstock._worker_core import CancelReason
-from penstock.errors import FailedPrecondition
+from penstock.errors import FailedPrecondition, InvalidArgument
 
 if TYPE_CHECKING:
     from penstock._workflows.branches import Branches
@@ -41,6 +41,16 @@ _TASKS_MAX = 1_000
 _TASK_BYTES_MAX = 2 << 20
 _writer_creation = threading.RLock()
 _follow_ups_lock = threading.RLock()
+
+
+def checked_progress(percent: Any, text: Any) -> float:
+    """Returns the percentage, which may be of any numeric type, as a float."""
+    if not hasattr(percent, "__float__"):
+        problem = f"must be a number from 0 to 100, got {percent!r}; put details into the text"
+        raise InvalidArgument(f"percent: {problem}", field="percent")
+    if not isinstance(text, str):
+        raise InvalidArgument(f"text: must be a str, got {text!r}", field="text")
+    return float(percent)
 
 
 class Reporter(Protocol):
@@ -342,8 +352,8 @@ class Context:
     # Telling.
 
     def progress(self, percent: float, text: str = "") -> None:
-        """Shown to operators and watchers; only the newest counts."""
-        self._reporter.progress(self._run, percent, text)
+        """Shown to operators and watchers. Only the newest report counts, and it stays with the attempt's outcome."""
+        self._reporter.progress(self._run, checked_progress(percent, text), text)
 
     def log(self, line: str) -> None:
         """Kept with the task: 4 KiB a line, 64 KiB in all. A replay of durable steps does not repeat a line."""

@@ -253,7 +253,10 @@ class Enqueuer:
             self._tell(answers)
             return
         except DeadlineExceeded as error:
-            answer = DeadlineExceeded(f"{error}; the outcome is unknown")
+            # While one of its callers still waits, the whole frame is sent again.
+            is_final = all(part.deadline <= deadline for part in frame.parts)
+            not_stored = error._not_sent and is_final and not sent_before
+            answer = DeadlineExceeded(f"{error}; {'nothing was stored' if not_stored else 'the outcome is unknown'}")
         except Error as error:
             answer = in_doubt(error) if sent_before and isinstance(error, PermissionDenied) else error
         except BaseException:

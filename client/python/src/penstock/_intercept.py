@@ -10,6 +10,14 @@ from penstock._proto import task_service_pb2 as pb
 from penstock.errors import Error
 
 
+class Watch(Protocol):
+    """The stream of a WatchTask call."""
+
+    def read(self) -> bytes: ...
+
+    async def aread(self) -> bytes: ...
+
+
 class Backend(Protocol):
     """Called on the caller's thread."""
 
@@ -20,6 +28,8 @@ class Backend(Protocol):
 
     async def before_wait(self, task_id: str) -> None:
         """Lets handlers run on the caller's event loop before an async client waits for the task."""
+
+    def watch(self, request: bytes) -> Watch: ...
 
     def call(self, path: str, request: bytes) -> bytes:
         """Any other RPC, such as "TaskService/GetTask". For a stream, it is called once per message."""

@@ -45,7 +45,7 @@ class Attempt:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Progress:
-    """How far a running task is."""
+    """The last report of a task's running attempt, or else of its last attempt."""
 
     percent: float
     text: str
@@ -72,6 +72,16 @@ class WorkflowStop:
     step: str
     message: str
     time: datetime | None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class RetriedStep:
+    """A failed attempt of a workflow's step, or of one of the step's children."""
+
+    step: str
+    task_id: str
+    """The child. Empty if the step ran inside the handler."""
+    error: TaskError | None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -144,6 +154,10 @@ class TaskInfo:
     files: list[File] = field(default_factory=list)
     """The output files of a completed task."""
     input_files: list[File] = field(default_factory=list, metadata={"source": "spec.files"})
+    snoozed: bool = False
+    """Whether the task is retryable because its handler snoozed it."""
+    failing_step: RetriedStep | None = None
+    """The first step of a workflow that is being retried after a failure."""
     _listed_error: TaskError | None = field(default=None, repr=False, metadata={"source": "last_error"})
 
     @property

@@ -78,6 +78,8 @@ class TaskFilter(TypedDict, total=False):
     """Workflows that are pinned to this release."""
     stopped: bool
     """Only workflows with a `stop`."""
+    worker: str
+    """Running tasks on the worker with this name."""
 
 
 def fill_filter(message: Any, queue: str, filter: Mapping[str, Any], options: Iterable[str]) -> None:

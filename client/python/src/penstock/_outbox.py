@@ -75,11 +75,8 @@ class Outbox:
         if len(outcome.result) > self._limits.result:
             outcome = too_large("the result", len(outcome.result), self._limits, "result")
             self.overruled.append((run, outcome))
-        if self.progress and not outcome.steps:  # a suspended task keeps its progress
-            # Only a checkpoint still matters, and only if another attempt may follow.
-            progress = self.progress.get(run.id)
-            if progress is not None and (outcome.kind == "done" or progress[3] is None):
-                del self.progress[run.id]
+        if self.progress and outcome.kind == "done" and run.id in self.progress:
+            self.progress[run.id] = (run.token, run.percent, run.text, None)  # no attempt needs the checkpoint
         if not self._collect_failures:
             outcome.error = None  # its traceback keeps the handler's variables alive
         data = self._writer.write(run.id, run.token, outcome, duration, self._limits)
@@ -159,8 +156,8 @@ class Outbox:
         for task in lost:
             self.forget(task)
         for report in self.pending:
-            if report.checkpoint is not None:
-                self.progress[report.id] = (report.token, 0.0, "", report.checkpoint)
+            if (run := report.run) is not None and (run.percent or run.text or report.checkpoint is not None):
+                self.progress[report.id] = (report.token, run.percent, run.text, report.checkpoint)
 
     def forget(self, task: str) -> None:
         self.progress.pop(task, None)

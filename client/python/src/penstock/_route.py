@@ -32,6 +32,11 @@ def read_addresses(endpoint: str | Sequence[str]) -> list[str]:
     if not addresses:
         raise _wrong(endpoint)
     for address in addresses:
+        if address.lower().startswith(("http://", "https://")):
+            raise InvalidArgument(
+                f"endpoint: must be the host:port of the gRPC API (port 7420 by default), not a URL, got {address!r}",
+                field="endpoint",
+            )
         host, _, port = address.rpartition(":")
         if not address.startswith("unix:") and (not host or not port.isdigit()):
             raise _wrong(address)

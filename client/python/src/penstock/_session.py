@@ -32,6 +32,7 @@ from penstock._metrics import Snapshot
 from penstock._outcome import Limits, Outcome, clean
 from penstock._output.sender import OutputSender
 from penstock._proto import worker_service_pb2 as pb
+from penstock._status import WrongPort
 from penstock._times import to_timedelta
 from penstock._token import TokenUnavailable
 from penstock._transport.standard import Duplex
@@ -61,7 +62,7 @@ _PREDECESSOR_WAIT = 2.0
 # How long it waits for a welcome. A connection that lives says nothing of who is behind it.
 _WELCOME = 30.0
 # The configuration of the worker or the broker has to change before a hello can succeed.
-_REJECTIONS = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented, _protocol.OutdatedBroker)
+_REJECTIONS = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented, _protocol.OutdatedBroker, WrongPort)
 
 
 @dataclass(frozen=True)
@@ -381,7 +382,7 @@ class Session:
 
     def _on_rejected(self, error: Error) -> None:
         message = f"the broker at {self._address} rejected this worker: {error.message}"
-        if isinstance(error, TokenUnavailable):
+        if isinstance(error, TokenUnavailable | WrongPort):
             message = error.message
         if self._ever_welcomed:
             self._log_once(logging.ERROR, "%s; retrying", message)

@@ -36,6 +36,12 @@ class NotTaken(errors.Unavailable):
     """The leader that it names, or empty. None: it was not reached."""
 
 
+class WrongPort(errors.Unavailable):
+    """The only endpoint has answered with HTTP/1.1 and never as a broker, so waiting does not help."""
+
+    _not_sent = True
+
+
 class OtherPartition(errors.FailedPrecondition):
     """A stream for one partition of a cluster got a task of another one."""
 
@@ -140,6 +146,11 @@ def with_size_advice(error: errors.Error, tasks: int) -> errors.Error:
         error.message = f"{error.message}; {advice}"
         error.args = (error.message,)
     return error
+
+
+def is_not_taken(error: errors.Error) -> bool:
+    """The attempt had no connection, or reached a broker that does not lead."""
+    return isinstance(error, NotTaken) or (isinstance(error, errors.Unavailable) and error._not_sent)
 
 
 def is_refused_for_now(error: errors.Error) -> bool:

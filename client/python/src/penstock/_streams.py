@@ -16,7 +16,7 @@ from penstock import _backoff, _fork, _intercept, _protocol
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._link import Link
-from penstock._status import is_refused_for_now
+from penstock._status import WrongPort, is_refused_for_now
 from penstock.errors import Cancelled, Error, InvalidArgument, Unauthenticated, Unavailable
 
 # A stream that lasted this many seconds resets the backoff. A message does not: a proxy may cut each stream after one.
@@ -42,6 +42,9 @@ class Waiting:
 
     async def for_test_queue(self, call: Callable[[], bytes]) -> bytes:
         return call()
+
+    async def for_test_watch(self, watch: _intercept.Watch) -> bytes:
+        return watch.read()
 
     async def for_fork(self) -> None:
         self._connection.wait_for_fork()
@@ -82,6 +85,7 @@ class Stream[T]:
         self._failures = 0
         self._opened_at = 0.0
         self._heard_before = False
+        self._test_watch: _intercept.Watch | None = None
 
     def __iter__(self) -> Iterator[T]:
         return self
@@ -128,8 +132,7 @@ class Stream[T]:
         first_way: Way | None = None
         while not self._over and not self._closed.is_set():
             if _intercept.current is not None:
-                ask = functools.partial(_intercept.current.call, self._path, self._request.SerializeToString())
-                value, self._over = self._read(await self._waiting.for_test_queue(ask), False)
+                value, self._over = self._read(await self._intercepted(_intercept.current), False)
                 return [value]
             new = self._call is None
             try:
@@ -175,12 +178,20 @@ class Stream[T]:
             # All readers reconnect at once after an outage, which can overload the broker.
             lost = lost or (self._heard_before and is_refused_for_now(error))
             first_way = first_way or self._way
+            lost = lost and not isinstance(error, WrongPort)
             if not lost or (self._fail_fast and not self._heard_before and self._connection.tried_all(first_way)):
                 self._over = True
                 raise error
             self._failures = 1 if monotonic() - self._opened_at > _STABLE else self._failures + 1
             await self._waiting.pause(self._connection.pause(_backoff.pause(self._failures)))
         return []
+
+    async def _intercepted(self, backend: _intercept.Backend) -> bytes:
+        request = self._request.SerializeToString()
+        if self._path != "TaskService/WatchTask":
+            return await self._waiting.for_test_queue(functools.partial(backend.call, self._path, request))
+        self._test_watch = self._test_watch or backend.watch(request)
+        return await self._waiting.for_test_watch(self._test_watch)
 
     def _open(self) -> Any:
         with self._lock:

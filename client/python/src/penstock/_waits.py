@@ -168,14 +168,19 @@ def _label(task: models.TaskInfo) -> str:
     return f"task {task.id} ({task.type})" if task.type else f"task {task.id}"
 
 
+def describe_dead_reason(task: models.TaskInfo) -> str:
+    """The words that the CLI and the dashboard use."""
+    reason = task.dead_reason or "dead"
+    return "retries exhausted" if reason == "attempts_used_up" else reason.replace("_", " ")
+
+
 def result_of(task: models.TaskInfo, wanted: Any) -> Any:
     """What a caller gets who waited for the result of a finished task."""
     if task.state == "completed":
         return task.value(wanted)
     if task.state == "dead":
         error = task.error
-        why = (task.dead_reason or "dead").replace("_", " ")
         said = f": {error.type}: {error.message}" if error is not None else ""
-        raise TaskDead(f"{_label(task)} is dead, {why}{said}", task)
+        raise TaskDead(f"{_label(task)} is dead, {describe_dead_reason(task)}{said}", task)
     reason = f": {task.cancel_reason}" if task.cancel_reason else ""
     raise TaskCancelled(f"{_label(task)} was cancelled{reason}", task)

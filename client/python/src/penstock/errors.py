@@ -125,6 +125,7 @@ class DeadlineExceeded(Error, TimeoutError):
     """The time of the call is up. What it was to change may have been changed or not."""
 
     code = "DEADLINE_EXCEEDED"
+    _not_sent = False  # no attempt of the call has reached a broker that could apply it
 
 
 class PermissionDenied(Error):

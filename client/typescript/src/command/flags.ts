@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util';
 import type { CommandSettings } from '../worker/launch';
 import { logLevels, type LogLevel } from '../worker/logger';
+import { parseDuration } from './duration';
 
 export const usage = `Usage: penstock-node [OPTIONS] MODULE
 
@@ -8,7 +9,7 @@ Run the Worker that the file MODULE exports, as its default export or as "worker
 
   -Q, --queues A,B                Take tasks from these queues
   -c, --concurrency N             Run up to N tasks at once
-      --drain-grace SECONDS       Give running tasks this long to finish at shutdown
+      --drain-grace DURATION      Give running tasks this long to finish at shutdown, such as 2m
       --health-address HOST:PORT  Serve /healthz, /readyz and /metrics on this address
       --log-level LEVEL           Set the level to info (default), warn or error, unless the worker has its own logger
       --reload                    Restart when a source file below the current directory changes
@@ -52,9 +53,6 @@ export function parseFlags(args: string[]): Flags | 'help' {
     overrides.concurrency = Number(values.concurrency);
   }
   const grace = values['drain-grace'];
-  if (grace !== undefined) {
-    if (!/^\d+(\.\d+)?$/.test(grace)) throw new Error(`--drain-grace must be a number of seconds, got '${grace}'`);
-    overrides.drainGrace = Number(grace) * 1000;
-  }
+  if (grace !== undefined) overrides.drainGrace = parseDuration(grace, '--drain-grace');
   return { module: positionals[0]!, overrides, logLevel, reload: values.reload };
 }

@@ -69,6 +69,7 @@ export class InlineRun {
     for (const task of stored) this.store.checkDeadlines(task);
     const reported = stored.map((): TaskSpec[] => []);
     const tell = (report: ToThread): void => {
+      if (report.kind === 'progress') this.store.setProgress(stored[report.index]!, report.percent, report.text);
       if (report.kind !== 'checkpoint') return;
       const { index, checkpoint, followUps = noBytes } = report;
       reported[index]!.push(...decodeProgressReport(new Reader(Buffer.from(followUps)), followUps.length).followUps);
@@ -79,8 +80,7 @@ export class InlineRun {
     const files = this.store.files.calls;
     const links: ContextLinks = { tell, reports, files, limits: defaultLimits, codecs, enqueueMiddleware, logger };
     const tasks = stored.map((task, index) => {
-      task.state = 'running';
-      task.attempt++;
+      this.store.start(task);
       this.store.outputs.get(task.taskId)!.restart(task.attempt);
       this.store.files.onStart(task.taskId, ++lastFencingToken);
       return new TaskContext(

@@ -1,5 +1,6 @@
 // The part of a broker that TestQueue models: the states of tasks, their order, and a virtual clock.
 import { randomUUID } from 'node:crypto';
+import { EventEmitter } from 'node:events';
 import { PenstockError } from '../errors';
 import * as api from '../gen/messages';
 import type { Selector } from '../lookup';
@@ -30,6 +31,8 @@ export class TaskStore {
   /** Those that each task's checkpoint has stored. */
   readonly followUps = new Map<string, api.TaskSpec[]>();
   readonly files = new FileStore((id) => this.resolve(id));
+  /** Emits a copy of a task under its ID after each change, and `close` when the queue closes. */
+  readonly changes = new EventEmitter().setMaxListeners(0);
   /** Task IDs by the uids of their outbox rows. */
   private readonly uids = new Map<string, string>();
   /** Moves only by `advance`. */
@@ -106,6 +109,22 @@ export class TaskStore {
     }
   }
 
+  start(task: StoredTask): void {
+    task.state = 'running';
+    task.attempt++;
+    task.progress = undefined;
+    this.notify(task);
+  }
+
+  setProgress(task: StoredTask, percent: number, text: string): void {
+    task.progress = overTheWire<api.ProgressInit, api.Progress>(
+      { percent: percent > 0 ? Math.min(percent, 100) : 0, text },
+      api.encodeProgress,
+      api.decodeProgress,
+    );
+    this.notify(task);
+  }
+
   emit({ taskId, writes = [] }: api.OutputBatchInit): undefined {
     for (const write of writes) {
       this.outputs.get(taskId!)!.apply(write);
@@ -144,7 +163,12 @@ export class TaskStore {
       this.schedule(task, snoozed?.delay ?? 0);
     }
     task.files = this.files.onEnd(task);
+    this.notify(task);
     if (failed?.cool ?? snoozed?.cool) throw notModeled('cooldowns (the option cool)');
+  }
+
+  private notify(task: StoredTask): void {
+    if (this.changes.listenerCount(task.taskId) > 0) this.changes.emit(task.taskId, copyOf(task));
   }
 
   private resolve(id: string): string {
@@ -199,6 +223,10 @@ export class TaskStore {
       return window ? this.now < +task.createTime + window : this.unfinished.has(task);
     });
   }
+}
+
+export function copyOf(task: StoredTask): api.Task {
+  return { ...task, attempts: [...task.attempts] };
 }
 
 function digitsOf(uid: unknown): string {

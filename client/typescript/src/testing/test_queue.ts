@@ -1,8 +1,10 @@
 import { AssertionError } from 'node:assert';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { on } from 'node:events';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { Client } from '../client';
 import { invalidField, PenstockError, shown } from '../errors';
+import type * as api from '../gen/messages';
 import { brand } from '../identity';
 import { selectorOf, type Selector } from '../lookup';
 import type { Outcomes } from '../many/wait_all';
@@ -13,11 +15,11 @@ import { toMillis, type Span } from '../span';
 import type { Items } from '../steps/types';
 import type { TaskArguments, TaskDefinition } from '../task_definition';
 import { toTask } from '../task_spec';
-import type { AnyTasks, CallSettings, NewTask, TaskMap } from '../task_types';
+import type { AnyTasks, CallSettings, NewTask, Task, TaskMap } from '../task_types';
 import { Worker } from '../worker/worker';
 import { InlineRun } from './inline_run';
 import { toRecorded, type RecordedTask } from './recorded';
-import { notModeled, TaskStore, type StoredTask } from './task_store';
+import { copyOf, notModeled, TaskStore, type StoredTask } from './task_store';
 
 export interface TestQueueOptions<Types extends TaskMap<Types> = AnyTasks> {
   /** The application's client, whose calls come here until `close`. Default: a new one. */
@@ -121,6 +123,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       await this.#worker!.registry.hooks.stop((error) => errors.push(error));
     }
     for (const name of this.#intercepted.splice(0)) Reflect.deleteProperty(this.client, name);
+    this.#store.changes.emit('close');
     this.#enclosing.disable();
     if (errors.length > 0) throw errors[0];
   }
@@ -154,6 +157,26 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
     const task = this.#store.find(selector);
     const name = 'taskId' in selector ? selector.taskId : `with the unique key ${shown(selector.uniqueKey)}`;
     return task ? Promise.resolve(task) : Promise.reject(notFound(name));
+  }
+
+  async *#watch(selector: Selector, signal: AbortSignal | undefined): AsyncGenerator<Task, void, undefined> {
+    const stored = await this.#task(selector);
+    signal?.throwIfAborted();
+    const changes = on(this.#store.changes, stored.taskId, { close: ['close'], ...(signal && { signal }) });
+    try {
+      for (let task = copyOf(stored); ;) {
+        yield toTask(task, this.#codecs);
+        if (task.endTime !== undefined) return;
+        const next = await changes.next();
+        if (next.done) throw new PenstockError('CANCELLED', `the TestQueue closed before task ${task.taskId} finished`);
+        [task] = next.value as [api.Task];
+      }
+    } catch (error) {
+      signal?.throwIfAborted();
+      throw error;
+    } finally {
+      await changes.return?.();
+    }
   }
 
   /** Every call of a client reaches the network through one of these. */
@@ -201,6 +224,10 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       return outcomes;
     };
     const get: Client['get'] = async (target) => toTask(await this.#task(selectorOf(target)), this.#codecs);
+    const watch: Client['watch'] = (target, options = {}) => {
+      checkOptions(options, ['signal']);
+      return this.#watch(selectorOf(target), options.signal);
+    };
     const { outputs } = this.#store;
     const outputResponses: Client['outputResponses'] = async function* (request) {
       const { afterPosition, ...selector } = request();
@@ -211,9 +238,9 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       yield { response: { taskId: task.taskId, entries: entries.slice(afterPosition), task } };
     };
     const other = (): never => {
-      throw notModeled('calls other than enqueues, waits, get, stream, openFile, download and fileLink');
+      throw notModeled('calls other than enqueues, waits, get, watch, stream, openFile, download and fileLink');
     };
-    const unmodeled = { settings: other, watch: other, subscribe: other };
+    const unmodeled = { settings: other, subscribe: other };
     return {
       add,
       sendUnary,
@@ -225,6 +252,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       finished,
       allFinished,
       get,
+      watch,
       outputResponses,
       ...unmodeled,
     };

@@ -215,7 +215,7 @@ export class WorkerCore {
       this.denyDeath(id);
       this.lose(id, cancels);
     }
-    this.outbox.repeatCheckpoints();
+    this.outbox.repeatReports();
     for (const run of this.tasks.values()) {
       if (run.percent !== 0 || run.text !== '' || run.checkpoint !== undefined) this.tellProgress(run, run.checkpoint);
     }
@@ -709,6 +709,8 @@ export class WorkerCore {
   private report(run: Run, bytes: Uint8Array, from: number, to: number, done: boolean, duration: number): void {
     run.ours = false;
     const checkpoint = done ? undefined : run.checkpoint;
+    const { lease, percent, text } = run;
+    const reported = percent !== 0 || text !== '' || checkpoint !== undefined;
     const uncounted = done ? run.type : undefined;
     const sequence = this.nextSequence;
     this.outbox.addOutcome(
@@ -718,12 +720,12 @@ export class WorkerCore {
         sequence,
         uncounted,
         sent: false,
-        lease: run.lease,
+        lease,
         bytes,
         from,
         to,
         duration,
-        checkpoint,
+        lastReport: reported ? { lease, percent, text, checkpoint } : undefined,
       },
       done,
     );

@@ -49,8 +49,8 @@ export interface Outcome {
   to: number;
   /** Milliseconds; 0: its handler never began. */
   duration: number;
-  /** What the next attempt has to receive: told again should the connection break before the outcome is acknowledged. */
-  checkpoint: Checkpoint | undefined;
+  /** The last progress and the checkpoint. They are sent again if the connection breaks before the acknowledgement. */
+  lastReport: Progress | undefined;
 }
 
 interface Progress {
@@ -109,8 +109,8 @@ export class Outbox {
   }
 
   addOutcome(outcome: Outcome, done: boolean): void {
-    // Another attempt needs the checkpoint, and a suspended task keeps its progress.
-    if (done) this.progress.delete(outcome.id);
+    const unsent = done ? this.progress.get(outcome.id) : undefined;
+    if (unsent !== undefined) unsent.checkpoint = undefined; // no attempt follows that needs it
     this.pending.push(outcome);
   }
 
@@ -150,11 +150,9 @@ export class Outbox {
     this.unacknowledged = [];
   }
 
-  /** What was saved may not have arrived; it goes before the outcomes. */
-  repeatCheckpoints(): void {
-    for (const { id, lease, checkpoint } of this.pending) {
-      if (checkpoint !== undefined) this.progress.set(id, { lease, percent: 0, text: '', checkpoint });
-    }
+  /** The last reports may not have arrived. They go before the outcomes. */
+  repeatReports(): void {
+    for (const { id, lastReport } of this.pending) if (lastReport !== undefined) this.progress.set(id, lastReport);
   }
 
   /** The broker does not want to hear of a task any more. */

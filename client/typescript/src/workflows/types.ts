@@ -1,5 +1,5 @@
 // The public types that graphs and durable handlers share. Fields are those of `proto/penstock/v1/workflow_service.proto`.
-import type { TaskError, TaskOptions, TaskState, TaskTarget } from '../task_types';
+import type { RetriedStep, TaskError, TaskOptions, TaskState, TaskTarget } from '../task_types';
 
 /** A child has one parent, so it cannot have a unique key. */
 export interface ChildOptions<Cost = number> extends Omit<TaskOptions<Cost>, 'uniqueKey' | 'withSignal'> {
@@ -57,6 +57,9 @@ export interface StepStatus {
   attempts?: number;
   /** Whether the handler has continued after the step's failure, which makes the failure final. */
   handled?: boolean;
+  /** The children that are being retried after a failure. 1 for a `run` step that is being retried. */
+  retrying?: number;
+  lastFailure?: RetriedStep | undefined;
   /** With `includeValues`: the result of a completed step, or its signal. Absent for a sleep, timeout or fan-out. */
   value?: ValueView | undefined;
 }

@@ -457,7 +457,8 @@ TEST_F(WorkerCoreTest, WordsOfHandlersBecomeTextThatTheBrokerCanRead) {
   EXPECT_EQ(error.message, "a\xC3\xBC?");
   EXPECT_LE(error.detail.size(), size_t{16} << 10);
   EXPECT_THAT(error.detail, ::testing::HasSubstr("[...]"));
-  EXPECT_THAT(frame.progress, IsEmpty()) << "of a task that has ended";
+  EXPECT_EQ(frame.progress.at(0).percent, 0);
+  EXPECT_EQ(frame.progress.at(0).text, std::string(1'023, 'x'));
 }
 
 TEST_F(WorkerCoreTest, TheBrokersLimitsAreThoseOfTheHandlersWords) {
@@ -521,9 +522,10 @@ TEST_F(WorkerCoreTest, CheckpointGoesBeforeTheOutcomeUnlessThatIsDone) {
   core_.OnStale(Task(3), 103, kStart);
   core_.OnTime(kStart + absl::Minutes(1));  // task 4
   WorkerCore::Frame frame = Frame();
-  ASSERT_THAT(frame.progress, SizeIs(2));
-  EXPECT_EQ(frame.progress[0].checkpoint, "2");
-  EXPECT_EQ(frame.progress[1].checkpoint, "4");
+  ASSERT_THAT(frame.progress, SizeIs(3));
+  EXPECT_EQ(frame.progress[0].checkpoint, std::nullopt);
+  EXPECT_EQ(frame.progress[1].checkpoint, "2");
+  EXPECT_EQ(frame.progress[2].checkpoint, "4");
   EXPECT_THAT(frame.outcomes, SizeIs(3));
 }
 
@@ -561,7 +563,8 @@ TEST_F(WorkerCoreTest, ProgressIsToldAgainOnANewStream) {
   core_.OnDisconnected();
   core_.OnWelcome(true, absl::Seconds(30), {}, {}, kStart);
   const WorkerCore::Frame frame = Frame();
-  ASSERT_THAT(frame.progress, SizeIs(1)) << "one has ended, and one had nothing to tell";
+  ASSERT_THAT(frame.progress, SizeIs(2)) << "one had nothing to report";
+  EXPECT_EQ(frame.progress[1].text, "page 7") << "the broker keeps it with the outcome";
   EXPECT_EQ(frame.progress[0].task, Task(1));
   EXPECT_EQ(frame.progress[0].percent, 40);
   EXPECT_EQ(frame.progress[0].text, "page 4");

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any, Literal
 
 from penstock import _payload
-from penstock._models import TaskError, TaskState
+from penstock._models import RetriedStep, TaskError, TaskState
 from penstock.errors import FailedPrecondition, PermissionDenied
 
 When = Literal["success", "failure", "always"]
@@ -78,6 +78,9 @@ class StepInfo:
     """Whether the handler has continued after the step's failure, which makes the failure final."""
     value: ValueView | None = None
     """With `include_values`: the result of a completed step, or its signal. None for a sleep, timeout or fan-out."""
+    retrying: int = 0
+    """The children that are being retried after a failure. 1 for a `run` step that is being retried."""
+    last_failure: RetriedStep | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -14,6 +14,7 @@ from django.tasks.base import TaskError
 from django.utils import timezone
 
 from penstock import _models as models
+from penstock._waits import describe_dead_reason
 
 ID_HEADER = "django-result-id"
 """The ID of a result that was returned before its task was enqueued."""
@@ -71,7 +72,7 @@ def update_from_broker(result: TaskResult[..., Any], info: models.TaskInfo) -> N
     errors = [_error(attempt.error) for attempt in attempts if attempt.error is not None]
     if status == TaskResultStatus.FAILED and not errors:
         name = "TaskDead" if info.state == "dead" else "TaskCancelled"
-        reason = info.dead_reason or info.cancel_reason
+        reason = describe_dead_reason(info) if info.state == "dead" else info.cancel_reason
         errors = [TaskError(exception_class_path=f"penstock.errors.{name}", traceback=f"{name}: {reason}")]
     update(
         result,

@@ -7,7 +7,7 @@ from typing import Any, Unpack
 
 from penstock import _payload
 from penstock._checkpoint import Checkpoint
-from penstock._context import Context
+from penstock._context import Context, checked_progress
 from penstock._files.handler import HandlerFiles
 from penstock._files.models import FileSource
 from penstock._files.sources import add_files, check_paths, parse_files
@@ -95,7 +95,7 @@ class FakeContext(Context):
         self._cancel(reason)
 
     def progress(self, percent: float, text: str = "") -> None:
-        self.reports.append((percent, text))
+        self.reports.append((checked_progress(percent, text), text))
 
     def log(self, line: str) -> None:
         self.lines.append(line)

@@ -31,7 +31,7 @@ from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded, NotFound, TaskDead
 from penstock.testing._files import create_link
 from penstock.testing._steps import NotModeled
-from penstock.testing._store import Store
+from penstock.testing._store import Changes, Store
 
 _ATTEMPTS_MAX = 10_000
 _NOT_FOUND = 5
@@ -77,6 +77,10 @@ class Runner:
     async def before_wait(self, task_id: str) -> None:
         await self.arun(self.attempts(raise_dead=False, until=self._store.get(task_id)))
 
+    def watch(self, request: bytes) -> _Watch:
+        task = self._store.select(service_pb.WatchTaskRequest.FromString(request))
+        return _Watch(self, task, self._store.watch(task))
+
     def call(self, path: str, request: bytes) -> bytes:
         if path == _GET:
             task = self._store.select(service_pb.GetTaskRequest.FromString(request))
@@ -117,10 +121,7 @@ class Runner:
     def _run_until_finished(self, task: pb.Task) -> None:
         self.run(self.attempts(raise_dead=False, until=task))
         if not task.HasField("end_time"):
-            raise DeadlineExceeded(
-                f"task {task.task_id} ({task.spec.type}) is {read(TaskInfo, task).state}, and TestQueue has nothing "
-                "to run; call advance() to make delayed and snoozed tasks due"
-            )
+            raise _nothing_to_run(task)
 
     # Choosing attempts.
 
@@ -225,6 +226,37 @@ class Runner:
 
             return await sync_to_async(run_inline)(attempt.handler, attempt.contexts)
         return run_inline(attempt.handler, attempt.contexts)
+
+
+@dataclass
+class _Watch:
+    """Replays the changes of a task. When none is left, it runs the queue as a wait does."""
+
+    runner: Runner
+    task: pb.Task
+    changes: Changes
+
+    def read(self) -> bytes:
+        if not self.changes:
+            self.runner.run(self.runner.attempts(raise_dead=False, until=self.task))
+        return self._take()
+
+    async def aread(self) -> bytes:
+        if not self.changes:
+            await self.runner.arun(self.runner.attempts(raise_dead=False, until=self.task))
+        return self._take()
+
+    def _take(self) -> bytes:
+        if not self.changes:
+            raise _nothing_to_run(self.task)
+        return self.changes.popleft()
+
+
+def _nothing_to_run(task: pb.Task) -> DeadlineExceeded:
+    return DeadlineExceeded(
+        f"task {task.task_id} ({task.spec.type}) is {read(TaskInfo, task).state}, and TestQueue has nothing "
+        "to run; call advance() to make delayed and snoozed tasks due"
+    )
 
 
 def _on_event_loop() -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime
 import logging
 import threading
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Sequence
 from itertools import islice
 from typing import Any
@@ -29,6 +29,10 @@ _RUN_TIMEOUT = datetime.timedelta(minutes=30)
 _PAYLOAD_BYTES_MAX = 1 << 20
 
 _UniqueKey = tuple[str, str, str, str]
+_Selector = service_pb.GetTaskRequest | service_pb.WaitTaskRequest | service_pb.WatchTaskRequest
+
+Changes = deque[bytes]
+"""The serialized WatchTaskResponses that one watcher has not read."""
 
 
 class Store(MemorySteps):
@@ -46,6 +50,7 @@ class Store(MemorySteps):
         self._checkpoints: dict[str, Checkpoint] = {}
         self._uids: dict[str, str] = {}  # the task IDs of outbox rows
         self._deliveries = 0
+        self._watchers: dict[str, list[Changes]] = {}
 
     # Only `advance` makes a task due, so that a slow machine does not change the result of a test.
 
@@ -158,7 +163,7 @@ class Store(MemorySteps):
             raise NotFound(f"this TestQueue has no task {task_id!r}")
         return self._tasks[task_id]
 
-    def select(self, request: service_pb.GetTaskRequest | service_pb.WaitTaskRequest) -> pb.Task:
+    def select(self, request: _Selector) -> pb.Task:
         if request.unique_key:
             return self._find(request)
         task = self.get(request.task_id)
@@ -166,7 +171,7 @@ class Store(MemorySteps):
             raise FailedPrecondition(f"task {task.task_id} has the type {task.spec.type!r}, not {request.type!r}")
         return task
 
-    def _find(self, request: service_pb.GetTaskRequest | service_pb.WaitTaskRequest) -> pb.Task:
+    def _find(self, request: _Selector) -> pb.Task:
         """The newest task with a key is its successor, or else its latest holder."""
         with self._lock:
             found = [
@@ -182,6 +187,16 @@ class Store(MemorySteps):
         if len(found) > 1:
             raise FailedPrecondition(f"tasks of several types or groups have {what}; name the type and the group")
         return found[0]
+
+    def watch(self, task: pb.Task) -> Changes:
+        with self._lock:
+            changes = deque([_snapshot(task)])
+            self._watchers.setdefault(task.task_id, []).append(changes)
+            return changes
+
+    def _notify(self, task: pb.Task) -> None:
+        for changes in self._watchers.get(task.task_id, ()):
+            changes.append(_snapshot(task))
 
     def next_runnable(self, count: int = 1, type: str | None = None) -> list[pb.Task]:
         """Up to `count` tasks that can start now, most urgent first."""
@@ -208,6 +223,8 @@ class Store(MemorySteps):
             del self._available[task.priority][task.task_id]
             task.state = pb.TASK_STATE_RUNNING
             task.attempt += 1
+            if task.task_id not in self._steps:
+                task.ClearField("progress")
             task.attempts.add(number=task.attempt, worker="TestQueue").start_time.FromDatetime(self._now())
             delivery = worker_pb.Delivery(
                 task_id=task.task_id,
@@ -222,6 +239,7 @@ class Store(MemorySteps):
             )
             if task.task_id in self._checkpoints:
                 self._checkpoints[task.task_id].fill(delivery)
+            self._notify(task)
         return Context(delivery, self, task)
 
     def finish(self, task: pb.Task, outcome: Outcome) -> None:
@@ -241,6 +259,7 @@ class Store(MemorySteps):
                 attempt.outcome = pb.ATTEMPT_OUTCOME_SNOOZED if snoozed else pb.ATTEMPT_OUTCOME_RELEASED
                 task.attempt -= 1
                 self._schedule(task, datetime.timedelta(seconds=outcome.delay or 0))
+            self._notify(task)
 
     def _fail(self, task: pb.Task, outcome: Outcome) -> None:
         attempt = task.attempts[-1]
@@ -265,7 +284,9 @@ class Store(MemorySteps):
                 self._make_available(successor)
 
     def progress(self, run: Any, percent: float, text: str) -> None:
-        run.progress.percent, run.progress.text = percent, text
+        with self._lock:
+            run.progress.percent, run.progress.text = min(percent, 100) if percent >= 0 else 0, text
+            self._notify(run)
 
     def log(self, run: Any, line: str) -> None:
         _log.info("task=%s type=%s: %s", run.task_id, run.spec.type, line)
@@ -274,6 +295,10 @@ class Store(MemorySteps):
         self._checkpoints[run.task_id], run.checkpoint = checkpoint, checkpoint.data
         self.outputs[run.task_id].keep_items()
         self.files.on_checkpoint(run.task_id)
+
+
+def _snapshot(task: pb.Task) -> bytes:
+    return service_pb.WatchTaskResponse(task=task).SerializeToString()
 
 
 def _plain_uid(uid: str) -> str:
