@@ -6,6 +6,7 @@
 #include "absl/strings/str_split.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/field_errors.h"
 #include "client/cli/help.h"
 #include "common/config/empty_values.h"
 #include "common/grpc/client_tls.h"
@@ -135,6 +136,7 @@ std::string WhatIsWrong(const CLI::App& root, const CLI::App& reached, const CLI
     for (const CLI::App* command : commands) candidates.push_back(command->get_name());
   }
   std::string nearest = Nearest(word.substr(0, word.find('=')), candidates);
+  if (std::string meant = CommandForSynonym(reached, word); !meant.empty()) nearest = std::move(meant);
   // A command of another group, or of none, for instance `task explain`.
   const auto is_word = [&](const CLI::App* command) { return command->get_name() == word; };
   if (kind == "command" && !root.get_subcommands(is_word).empty()) nearest = root.get_name() + " " + word;
@@ -201,6 +203,9 @@ int RunCli(const std::vector<std::string>& arguments, Console& console) {
     return Answer(root, error, console);
   }
   context.broker_version = BrokerVersionFor(*root.get_subcommands().front());
+  CLI::App* command = &root;
+  while (!command->get_subcommands().empty()) command = command->get_subcommands().front();
+  context.error_text = [command](const absl::Status& status) { return MessageWithOptions(status, *command); };
   const std::string wrong = WrongGlobals(context.globals);
   const absl::StatusOr<int> code = wrong.empty() ? action(context) : absl::InvalidArgumentError(wrong);
   if (!code.ok()) context.Error(code.status());

@@ -9,6 +9,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "client/cli/field_errors.h"
 #include "client/proto_time.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -185,8 +186,10 @@ CLI::Option* AddNames(CLI::App& app, const std::string& type, std::vector<std::s
   return app.add_option(type, *out, help)->type_name(type)->required();
 }
 
-CLI::Option* AddField(CLI::App& app, Message* message, const std::string& name, const std::string& field,
-                      const std::string& help, double min, double max, google::protobuf::FieldMask* given) {
+namespace {
+
+CLI::Option* AddFieldOption(CLI::App& app, Message* message, const std::string& name, const std::string& field,
+                            const std::string& help, double min, double max, google::protobuf::FieldMask* given) {
   std::vector<const FieldDescriptor*> path;
   if (!google::protobuf::util::FieldMaskUtil::GetFieldDescriptors(message->GetDescriptor(), field, &path)) std::abort();
   const FieldDescriptor* const last = path.back();
@@ -263,6 +266,13 @@ CLI::Option* AddField(CLI::App& app, Message* message, const std::string& name, 
       using SetString = void (Reflection::*)(google::protobuf::Message*, const FieldDescriptor*, std::string) const;
       return AddText(app, option, by(static_cast<SetString>(&Reflection::SetString)), type, help);
   }
+}
+
+}  // namespace
+
+CLI::Option* AddField(CLI::App& app, Message* message, const std::string& name, const std::string& field,
+                      const std::string& help, double min, double max, google::protobuf::FieldMask* given) {
+  return BindField(AddFieldOption(app, message, name, field, help, min, max, given), field);
 }
 
 void AddPageOptions(CLI::App& app, PageOptions* out) {

@@ -76,7 +76,7 @@ void CommandContext::Note(std::string_view text) {
 }
 
 void CommandContext::Error(const absl::Status& status) {
-  Note(fmt::format("penstock: {}", Printable(ToStd(status.message()), /*lines=*/true)));
+  Note(fmt::format("penstock: {}", Printable(error_text(status), /*lines=*/true)));
 }
 
 absl::Status CommandContext::Confirm(bool yes, std::string_view what, std::string_view name) {

@@ -71,6 +71,10 @@ class CommandContext {
   Globals globals;
   Console& console;
   BrokerVersion broker_version = BrokerVersion::kCurrent;
+  // The text of an error, in the terms of the command's options.
+  std::function<std::string(const absl::Status&)> error_text = [](const absl::Status& status) {
+    return std::string(status.message());
+  };
   bool yaml_begun = false;   // an object was printed as YAML: the next is another document
   bool story_begun = false;  // a text of several lines was printed
 

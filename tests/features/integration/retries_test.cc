@@ -194,10 +194,10 @@ TEST_F(RetriesTest, ATaskThatCouldOnlyExpireIsRefused) {
   EXPECT_EQ(FieldOf(refused.status()), "expire_time") << refused.status();
   const std::string at = absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", soon, absl::UTCTimeZone());
   EXPECT_THAT(Cli({"enqueue", "mail", "t", "--delay", "1h", "--expire-at", at}).err,
-              HasSubstr("task.expire_time: must be after the task's earliest run time, which is in 1h"));
+              HasSubstr("--expire-at: must be after the task's earliest run time, which is in 1h"));
   const TaskId task = Enqueue({.delay = absl::Minutes(5), .expire_time = soon});
   EXPECT_THAT(Cli({"task", "update", task.ToString(), "--delay", "1h"}).err,
-              HasSubstr("spec.expire_time: must be after"));
+              HasSubstr("--expire-at: must be after"));
   EXPECT_EQ(Cli({"task", "update", task.ToString(), "--delay", "6m"}).code, 0);
 }
 

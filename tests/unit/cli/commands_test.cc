@@ -777,7 +777,7 @@ TEST_F(CommandsTest, WrongUpdatesOfTasksSayWhatWouldBeRight) {
        "penstock: use either --start-within or --expire-at, not both\n"},
       {{"--header", "x"}, "penstock: --header: 'x' is invalid; expected KEY=VALUE\n"},
       {{"--backoff", "fixed", "--multiplier", "2"},
-       "penstock: backoff_multiplier: applies only to exponential backoff; omit it\n"},
+       "penstock: --multiplier: applies only to exponential backoff; omit it\n"},
   };
   for (const auto& [options, error] : cases) {
     std::vector<std::string> arguments = {"task", "update", kScheduled};
