@@ -22,8 +22,9 @@ inline absl::Status CheckMask(const google::protobuf::FieldMask& mask) {
     if (path == kRoot) continue;
     if (path.starts_with(kPrefix) && v1::CircuitBreaker::descriptor()->FindFieldByName(path.substr(sizeof(kRoot))))
       continue;
-    return InvalidField("update_mask",
-                        "unknown path; expected circuit_breaker or one of its fields, such as circuit_breaker.window");
+    return InvalidField(
+        "update_mask",
+        "unknown path; expected circuit_breaker, one of its fields such as circuit_breaker.window, or a field of rate");
   }
   return absl::OkStatus();
 }

@@ -17,6 +17,12 @@ absl::Status Validate(const ThrottleDefinition& definition, std::string_view at)
   const auto invalid = [at](std::string_view field, std::string_view problem) {
     return InvalidField(fmt::format("{}{}", at, field), problem);
   };
+  const ThrottleRate& rate = definition.rate;
+  if ((rate.tasks == 0) != (rate.period == 0)) {
+    return invalid(rate.tasks == 0 ? "rate.tasks" : "rate.period",
+                   "is required, because the throttle has no rate limit");
+  }
+  if (rate.tasks == 0 && rate.burst != 0) return invalid("rate.burst", "requires a rate limit");
   if (definition.max_running == 0 && definition.rate.tasks == 0 && !definition.circuit_breaker) {
     return invalid("max_running", "must be at least 1 unless a rate or a circuit breaker is set");
   }

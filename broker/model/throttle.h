@@ -17,7 +17,6 @@
 #include "broker/model/breaker.h"
 #include "broker/model/meter.h"
 #include "broker/model/types.h"
-#include "broker/model/warnings.h"
 
 namespace penstock::broker {
 
@@ -65,6 +64,10 @@ struct ThrottleChange {
   // In place of circuit_breaker: computes the new settings from the stored ones, or from none.
   std::function<absl::StatusOr<breaker::Settings>(const std::optional<breaker::Settings>&)> merge_breaker = {};
   bool adds_breaker = false;  // merge_breaker also applies to a throttle without a circuit breaker
+  // In place of `rate`: single fields of it.
+  std::optional<uint32_t> rate_tasks = {};
+  std::optional<Span> rate_period = {};
+  std::optional<uint32_t> rate_burst = {};
 };
 
 // Whether a definition says something that can be kept. InvalidArgument names the field; `at`: what its path begins
@@ -103,6 +106,7 @@ struct MeterView {
   uint64_t waiting = 0;  // queues, groups and keys that wait for it
   breaker::CircuitState circuit = breaker::CircuitState::kNone;
   uint32_t failures = 0;
+  uint64_t throttled_tasks = 0;
 };
 
 struct ThrottleView {
@@ -115,7 +119,8 @@ struct ThrottleView {
   std::vector<MeterView> meters;
   bool more_meters = false;
   uint64_t open_circuits = 0;
-  std::vector<WarningOfQueue> warnings = {};
+  uint64_t throttled_tasks = 0;       // counted only together with `meters`
+  bool more_throttled_tasks = false;  // the counts are lower bounds
 };
 
 }  // namespace penstock::broker

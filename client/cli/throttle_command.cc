@@ -1,6 +1,7 @@
 #include "absl/strings/str_join.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/field_errors.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -55,13 +56,14 @@ Row MeterRow(const v1::Throttle& throttle, const v1::ThrottleMeter& meter, absl:
   std::string scope = meter.scope();
   if (scope.empty())
     scope = throttle.per() <= v1::THROTTLE_PER_ALL ? "all" : fmt::format("(unknown {})", PerText(throttle.per()));
+  const absl::Time opens = FromProto(meter.open_time());
   const bool admits = meter.state() <= v1::METER_STATE_OPEN && meter.circuit() <= v1::CIRCUIT_STATE_CLOSED;
   return {{{.title = "METER", .shrink_to = 12}, {scope, Style::kBold}},
           {{.title = "RUNNING", .right = true}, throttle.has_max_running() ? FormatCount(meter.running()) : "-"},
           {{.title = "AVAILABLE", .right = true}, throttle.has_rate() ? std::to_string(meter.available()) : "-"},
-          {{.title = "WAITING", .right = true}, FormatCount(meter.waiting())},
+          {{.title = "THROTTLED", .right = true}, FormatCount(meter.throttled_tasks())},
           {{.title = "STATE"}, {StateText(meter), admits ? Style::kPlain : Style::kYellow}},
-          {{.title = "NEXT START"}, Relative(FromProto(meter.open_time()), now)}};
+          {{.title = "NEXT START"}, meter.has_open_time() && opens <= now ? "now" : Relative(opens, now)}};
 }
 
 std::string RenderThrottle(const CommandContext& context, const v1::Throttle& throttle) {
@@ -91,9 +93,9 @@ std::string RenderThrottle(const CommandContext& context, const v1::Throttle& th
     facts.Add("error types", NamesText(breaker.error_types()));
     facts.Add("circuits", CircuitsText(throttle));
   }
-  for (const v1::Warning& warning : throttle.warnings()) {
-    const std::string text = fmt::format("{} in queue {}: {}", warning.code(), warning.queue(), warning.message());
-    facts.Add("warning", Paint(Printable(text), Style::kYellow, context.Color()));
+  if (throttle.waiting_meters() > 0) {
+    facts.Add("throttled",
+              (throttle.more_throttled_tasks() ? "at least " : "") + CountOf(throttle.throttled_tasks(), "task"));
   }
   facts.Add("created", RelativeAndExact(FromProto(throttle.create_time()), now));
   facts.Add("updated", RelativeAndExact(FromProto(throttle.update_time()), now));
@@ -131,13 +133,9 @@ absl::Status GetThrottle(CommandContext& context, const v1::GetThrottleRequest& 
   return PrintThrottle(context, response.throttle());
 }
 
-absl::Status CheckRate(const v1::ThrottleRate& rate) {
-  return rate.burst() > 0 && rate.tasks() == 0 ? absl::InvalidArgumentError("--burst requires --rate")
-                                               : absl::OkStatus();
-}
-
 absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleRequest& request) {
-  RETURN_IF_ERROR(CheckRate(request.throttle().rate()));
+  const v1::ThrottleRate& rate = request.throttle().rate();
+  if (rate.burst() > 0 && rate.tasks() == 0) return absl::InvalidArgumentError("--burst requires --rate");
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::CreateThrottle, request));
   return PrintThrottle(context, response.throttle());
 }
@@ -145,7 +143,22 @@ absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleReq
 struct ThrottleUpdate {
   v1::UpdateThrottleRequest request;
   bool default_breaker = false;
+  bool no_burst = false;
+  bool all_error_types = false;
 };
+
+// Names only the given parts of the rate limit and the circuit breaker, so that the broker keeps the others.
+void AddUpdateMask(const ThrottleUpdate& given, v1::UpdateThrottleRequest* request) {
+  const auto add_if = [request](bool named, const char* path) {
+    if (named) request->mutable_update_mask()->add_paths(path);
+  };
+  add_if(request->rate().tasks() > 0, "rate.tasks");
+  add_if(request->rate().tasks() > 0, "rate.period");
+  add_if(request->rate().burst() > 0 || given.no_burst, "rate.burst");
+  if (given.default_breaker) return;
+  add_if(request->has_circuit_breaker(), "circuit_breaker");
+  add_if(given.all_error_types, "circuit_breaker.error_types");
+}
 
 absl::Status UpdateThrottle(CommandContext& context, const ThrottleUpdate& given) {
   v1::UpdateThrottleRequest request = given.request;
@@ -158,14 +171,17 @@ absl::Status UpdateThrottle(CommandContext& context, const ThrottleUpdate& given
   }
   if (request.no_rate() && request.has_rate())
     return absl::InvalidArgumentError("use either --rate or --no-rate, not both");
-  RETURN_IF_ERROR(CheckRate(request.rate()));
+  if (given.no_burst && request.rate().burst() > 0) {
+    return absl::InvalidArgumentError("use either --burst or --no-burst, not both");
+  }
+  if (given.all_error_types && !request.circuit_breaker().error_types().empty()) {
+    return absl::InvalidArgumentError("use either --error-type or --all-error-types, not both");
+  }
+  AddUpdateMask(given, &request);
   v1::UpdateThrottleRequest nothing;
   nothing.set_name(request.name());
   if (request.SerializeAsString() == nothing.SerializeAsString()) {
     return absl::InvalidArgumentError("nothing to update; specify a setting, for example --max-running 5");
-  }
-  if (request.has_circuit_breaker() && !given.default_breaker) {
-    request.mutable_update_mask()->add_paths("circuit_breaker");
   }
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
   return PrintThrottle(context, response.throttle());
@@ -193,7 +209,9 @@ void AddThrottleFields(CLI::App& command, Message* out) {
     out->mutable_rate()->set_tasks(rate.tasks);
     SetProto(rate.period, out->mutable_rate()->mutable_period());
   };
-  AddRate(command, "--rate", set_rate, "Limit the rate at which tasks start, for example 100/s or 5/10m", kUnitsMax);
+  CLI::Option* rate = AddRate(command, "--rate", set_rate,
+                              "Limit the rate at which tasks start, for example 100/s or 5/10m", kUnitsMax);
+  BindField(rate, "rate.tasks");
   AddField(command, out, "--unit NAME", "unit",
            "Count this named cost, such as tokens, in --rate or --max-running; use '' to count tasks");
   AddField(command, out, "--burst NUMBER", "rate.burst",
@@ -257,6 +275,8 @@ void AddThrottleCommands(const CommandGroup& root) {
            kUnitsMax);
   AddField(update, &updated, "--no-max-running", "no_max_running", "Remove the concurrency limit");
   AddField(update, &updated, "--no-rate", "no_rate", "Remove the rate limit");
+  update.add_flag("--no-burst", update_arguments.no_burst, "Remove the burst, so that no period exceeds the rate");
+  update.add_flag("--all-error-types", update_arguments.all_error_types, "Let the circuit breaker count all failures");
   AddField(update, &updated, "--all-queues", "all_queues", "Remove the queue filter");
   AddField(update, &updated, "--all-types", "all_types", "Remove the task type filter");
   AddField(update, &updated, "--all-groups", "all_groups", "Remove the group filter");

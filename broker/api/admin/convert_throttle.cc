@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "broker/api/fields.h"
-#include "broker/api/warnings/convert.h"
 #include "common/breaker_update.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -79,23 +79,51 @@ void FillBreaker(const breaker::Settings& settings, v1::CircuitBreaker* out) {
   out->mutable_error_types()->Assign(settings.error_types.begin(), settings.error_types.end());
 }
 
-absl::Status ReadBreakerUpdate(const v1::UpdateThrottleRequest& request, ThrottleChange* change) {
-  if (request.update_mask().paths().empty()) {
+// If an update keeps the unit, only the core knows which limit applies.
+uint32_t MaxLimitOf(const ThrottleChange& change) { return change.unit == "" ? kMaxPlainLimit : kMaxUnitLimit; }
+
+// Reads the fields of the rate that the mask names, or else the entire rate. Returns the other paths, each once.
+absl::StatusOr<google::protobuf::FieldMask> ReadRateUpdate(const v1::UpdateThrottleRequest& request,
+                                                           ThrottleChange* change) {
+  const FieldPath at("rate");
+  const v1::ThrottleRate& rate = request.rate();
+  const uint32_t max = MaxLimitOf(*change);
+  google::protobuf::FieldMask others;
+  std::set<std::string_view> seen;
+  for (const std::string& path : request.update_mask().paths()) {
+    if (!seen.insert(path).second) continue;
+    if (path == "rate.tasks") {
+      RETURN_IF_ERROR(CheckNumber(FieldPath(at, "tasks"), rate.tasks(), 1, max));
+      change->rate_tasks = rate.tasks();
+    } else if (path == "rate.period") {
+      ASSIGN_OR_RETURN(change->rate_period, CheckSpan(FieldPath(at, "period"), rate.period(), kMilli, kDay));
+    } else if (path == "rate.burst") {
+      if (rate.burst() != 0) RETURN_IF_ERROR(CheckNumber(FieldPath(at, "burst"), rate.burst(), 1, max));
+      change->rate_burst = rate.burst();
+    } else {
+      others.add_paths(path);
+    }
+  }
+  if (request.has_rate() && !change->rate_tasks && !change->rate_period && !change->rate_burst) {
+    ASSIGN_OR_RETURN(change->rate, ToRate(at, rate, max));
+  }
+  return others;
+}
+
+absl::Status ReadBreakerUpdate(const v1::UpdateThrottleRequest& request, const google::protobuf::FieldMask& mask,
+                               ThrottleChange* change) {
+  if (mask.paths().empty()) {
     if (!request.has_circuit_breaker()) return absl::OkStatus();
     ASSIGN_OR_RETURN(change->circuit_breaker, ToBreaker(FieldPath("circuit_breaker"), request.circuit_breaker()));
     return absl::OkStatus();
   }
-  RETURN_IF_ERROR(breaker_update::CheckMask(request.update_mask()));
+  RETURN_IF_ERROR(breaker_update::CheckMask(mask));
   // The core runs the merge, so its input must be small.
   v1::CircuitBreaker given = request.circuit_breaker();
   given.DiscardUnknownFields();
   v1::CircuitBreaker independent = given;
   if (!independent.has_open_for()) independent.clear_max_open_for();
   RETURN_IF_ERROR(ToBreaker(FieldPath("circuit_breaker"), independent).status());
-  google::protobuf::FieldMask mask;
-  for (const std::string& path : request.update_mask().paths()) {
-    if (std::find(mask.paths().begin(), mask.paths().end(), path) == mask.paths().end()) mask.add_paths(path);
-  }
   change->adds_breaker = request.has_circuit_breaker();
   change->merge_breaker = [given, mask](const std::optional<breaker::Settings>& settings) {
     v1::CircuitBreaker stored;
@@ -121,14 +149,9 @@ absl::Status ReadCommon(const FieldPath* parent, const Request& request, const A
                             "not a valid throttle scope; expected all, queue, type, group or key"));
   if (request.per() != v1::THROTTLE_PER_UNSPECIFIED) change->per = static_cast<ThrottlePer>(request.per());
   if (!request.unit().empty()) RETURN_IF_ERROR(CheckName(at("unit"), request.unit(), costs::kMaxUnitBytes));
-  // If an update keeps the unit, only the core knows which limit applies.
-  const uint32_t max = change->unit == "" ? kMaxPlainLimit : kMaxUnitLimit;
   if (request.has_max_running()) {
-    RETURN_IF_ERROR(CheckNumber(at("max_running"), request.max_running(), 1, max));
+    RETURN_IF_ERROR(CheckNumber(at("max_running"), request.max_running(), 1, MaxLimitOf(*change)));
     change->max_running = request.max_running();
-  }
-  if (request.has_rate()) {
-    ASSIGN_OR_RETURN(change->rate, ToRate(at("rate"), request.rate(), max));
   }
   RETURN_IF_ERROR(CheckSize(at("note"), request.note(), 0, limits.text));
   return absl::OkStatus();
@@ -157,6 +180,9 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& reque
   ThrottleChange change;
   change.unit = throttle.unit();
   RETURN_IF_ERROR(ReadCommon(&at, throttle, limits, &change));
+  if (throttle.has_rate()) {
+    ASSIGN_OR_RETURN(change.rate, ToRate(FieldPath(at, "rate"), throttle.rate(), MaxLimitOf(change)));
+  }
   if (throttle.has_circuit_breaker()) {
     ASSIGN_OR_RETURN(change.circuit_breaker, ToBreaker(FieldPath(at, "circuit_breaker"), throttle.circuit_breaker()));
   }
@@ -177,7 +203,8 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& reque
   ThrottleChange change;
   if (request.has_unit()) change.unit = request.unit();
   RETURN_IF_ERROR(ReadCommon(nullptr, request, limits, &change));
-  RETURN_IF_ERROR(ReadBreakerUpdate(request, &change));
+  ASSIGN_OR_RETURN(const google::protobuf::FieldMask breaker_mask, ReadRateUpdate(request, &change));
+  RETURN_IF_ERROR(ReadBreakerUpdate(request, breaker_mask, &change));
   const auto give_up = [](bool all, std::string_view field, auto* names) {
     if (all && *names) return BadField(FieldPath(field), fmt::format("cannot be combined with all_{}", field));
     if (all) names->emplace();
@@ -218,7 +245,8 @@ void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
   }
   if (definition.circuit_breaker) FillBreaker(*definition.circuit_breaker, out->mutable_circuit_breaker());
   out->set_open_circuits(throttle.open_circuits);
-  for (const auto& [queue, warning] : throttle.warnings) ShowWarning(queue, warning, out->add_warnings());
+  out->set_throttled_tasks(throttle.throttled_tasks);
+  out->set_more_throttled_tasks(throttle.more_throttled_tasks);
   out->set_note(definition.note);
   out->set_unit(definition.unit);
   SetTimestamp(throttle.create_time, out->mutable_create_time());
@@ -235,6 +263,7 @@ void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
     view->set_waiting(meter.waiting);
     view->set_circuit(static_cast<v1::CircuitState>(meter.circuit));
     view->set_failures(meter.failures);
+    view->set_throttled_tasks(meter.throttled_tasks);
   }
   out->set_more_meters(throttle.more_meters);
 }

@@ -1,12 +1,10 @@
 #include "broker/core/admin/throttles.h"
 
 #include <algorithm>
-#include <tuple>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "broker/core/admin/records.h"
-#include "broker/core/admin/throttle_warnings.h"
 #include "broker/core/state/checkpoint.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -114,7 +112,6 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
       throttles_.erase(found);
       context_.commit.Delete(Family::kMeta, context_.keys.Throttle(command.name));
       rules_.Remove(id);
-      ClearThrottleWarnings(context_, command.name);
       meters_.circuits().Remove(id);
       meters_.Recount(id, true);
       context_.Fact(LogFact::Kind::kThrottleChanged, FormatLogMessage("deleted throttle={}", command.name));
@@ -122,7 +119,6 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
     }
   }
   reply->throttle = Describe(found->second, command.max_meters);
-  reply->throttle.warnings = ListThrottleWarnings(context_, command.name);
   return absl::OkStatus();
 }
 
@@ -135,6 +131,9 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
   if (change.per) definition.per = *change.per;
   if (change.max_running) definition.max_running = *change.max_running;
   if (change.rate) definition.rate = *change.rate;
+  if (change.rate_tasks) definition.rate.tasks = *change.rate_tasks;
+  if (change.rate_period) definition.rate.period = *change.rate_period;
+  if (change.rate_burst) definition.rate.burst = *change.rate_burst;
   if (change.unit) definition.unit = *change.unit;
   if (change.note) definition.note = *change.note;
   if (change.circuit_breaker || change.no_circuit_breaker) definition.circuit_breaker = change.circuit_breaker;
@@ -153,10 +152,6 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
                   counts_the_same ? MakeWindow(definition.rate).period : 0);
   }
   if (!definition.circuit_breaker || definition.per != before.per) meters_.circuits().Remove(throttle->id);
-  const auto scope = [](const ThrottleDefinition& of) {
-    return std::tie(of.queues, of.types, of.groups, of.keys, of.per, of.unit);
-  };
-  if (scope(definition) != scope(before)) ClearThrottleWarnings(context_, throttle->view.name);
   throttle->view.definition = std::move(definition);
   throttle->view.update_time = context_.now.wall;
   context_.Put(Family::kMeta, context_.keys.Throttle(throttle->view.name),

@@ -283,6 +283,8 @@ class Meters {
   Meter& At(const MeterKey& key);
   Meter* Find(const MeterKey& key);
   Load LoadOf(ThrottleId throttle) const;
+  // Adds the tasks that wait for the throttle to `view` and to the meters that it lists.
+  void CountThrottled(ThrottleId throttle, ThrottleView* view) const;
   // Nothing is counted or waits any more.
   void DropIfIdle(const MeterKey& key);
   // It may be open.

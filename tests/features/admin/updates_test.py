@@ -87,6 +87,17 @@ class Breakers(AdminCase):
         self.assertEqual(self.update("circuitBreaker,circuitBreaker.window"), {})
         self.refused("invalid_argument", self.update, "rate")
 
+    def test_a_mask_sets_single_fields_of_the_rate(self) -> None:
+        def update(mask: str, **rate: Any) -> Json:
+            return dict(self.call("UpdateThrottle", name="t", updateMask=mask, rate=rate)["throttle"]["rate"])
+
+        self.assertIn("rate.burst: requires", self.refused("invalid_argument", update, "rate.burst", burst=1))
+        self.assertIn("rate.period: is required", self.refused("invalid_argument", update, "rate.tasks", tasks=1))
+        update("", tasks=1, period="60s", burst=1)
+        self.assertEqual(update("rate.tasks", tasks=2, burst=9), {"tasks": 2, "period": "60s", "burst": 1})
+        self.refused("invalid_argument", update, "rate.tasks")
+        self.assertEqual(update("rate.burst"), {"tasks": 2, "period": "60s"})
+
     def test_only_a_mask_merges(self) -> None:
         self.update("circuitBreaker", window=5)
         self.assertEqual(self.update("circuitBreaker", failurePercent=80)["window"], 5)

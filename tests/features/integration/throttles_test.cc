@@ -181,7 +181,7 @@ TEST_F(ThrottlesTest, OneCustomerHasALimitOfItsOwn) {
   EXPECT_TRUE(throttles().Update("acme", everybody)->groups.empty());
   ASSERT_TRUE(throttles().Delete("each").ok());
   EXPECT_EQ(client_->WaitTask(acme[3], absl::Minutes(1)).value().state, TaskState::kCompleted);
-  EXPECT_THAT(Cli({"throttle", "create", "x", "--key", "one", "--max-running", "2"}).err, HasSubstr("max_running"));
+  EXPECT_THAT(Cli({"throttle", "create", "x", "--key", "one", "--max-running", "2"}).err, HasSubstr("--max-running: "));
 }
 
 TEST_F(ThrottlesTest, AreSteeredByTheCommandLine) {
@@ -200,13 +200,13 @@ TEST_F(ThrottlesTest, AreSteeredByTheCommandLine) {
   ran = Cli({"throttle", "update", "mail-api", "--no-rate", "--max-running", "3"});
   EXPECT_EQ(ran.code, 0) << ran.err;
   EXPECT_THAT(ran.out, Not(HasSubstr("rate  ")));
-  EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--no-max-running"}).err, HasSubstr("max_running"));
+  EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--no-max-running"}).err, HasSubstr("--max-running: "));
   EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--max-running", "0"}).err, HasSubstr("--max-running"));
   EXPECT_THAT(Cli({"throttle", "update", "mail-api"}).err, HasSubstr("nothing to update"));
-  EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--burst", "3"}).err, HasSubstr("--burst requires --rate"));
+  EXPECT_THAT(Cli({"throttle", "update", "mail-api", "--burst", "3"}).err, HasSubstr("--burst: requires a rate limit"));
   EXPECT_THAT(Cli({"throttle", "create", "x", "--rate", "fast"}).err, HasSubstr("expected TASKS/PERIOD"));
   EXPECT_THAT(Cli({"throttle", "create", "x"}).err,
-              HasSubstr("throttle.max_running: must be at least 1 unless a rate or a circuit breaker is set"));
+              HasSubstr("penstock: --max-running: must be at least 1 unless a rate or a circuit breaker is set"));
   EXPECT_THAT(Cli({"throttle", "create", "x", "--rate", "1/s", "--max-running", "0"}).err, HasSubstr("--max-running"));
   EXPECT_THAT(Cli({"throttle", "get", "mail-api", "-o", "json"}).out, HasSubstr("\"max_running\": 3"));
   EXPECT_EQ(Cli({"enqueue", "mail", "mail.send", "--cost", "2"}).code, 0);
