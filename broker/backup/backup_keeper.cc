@@ -50,7 +50,24 @@ v1::Backup ToProto(const BackupSummary& backup, const std::string& path) {
   out.set_version(backup.note.version);
   out.set_path(path);
   out.set_name(backup.note.name);
+  out.set_corrupt(BackupRepository::IsMarkedCorrupt(path, backup.id));
   return out;
+}
+
+// A backup whose metadata cannot be read.
+v1::Backup DamagedBackup(uint32_t id, const std::string& path) {
+  v1::Backup out;
+  out.set_backup_id(id);
+  out.set_path(path);
+  out.set_corrupt(true);
+  return out;
+}
+
+v1::ListBackupsResponse ToProto(const BackupCatalog& catalog, const std::string& path) {
+  v1::ListBackupsResponse list;
+  for (const uint32_t id : catalog.damaged) *list.add_backups() = DamagedBackup(id, path);
+  for (const BackupSummary& backup : catalog.backups) *list.add_backups() = ToProto(backup, path);
+  return list;
 }
 
 // A digest of the signing key. Unlike the cluster id, that random record stays the same through restores and changes of
@@ -132,7 +149,8 @@ void BackupKeeper::Post(Job job) {
 void BackupKeeper::Run() {
   Inspect();
   while (true) {
-    if (!in_cluster_) UpdateFreshness();  // ClusterBackups calls Inspect
+    // In a cluster, ClusterBackups calls Inspect. A corrupt backup may be removed without the broker.
+    if (!in_cluster_) figures().corrupt.empty() ? UpdateFreshness() : Inspect();
     Job job;
     absl::Status refused;
     {
@@ -190,23 +208,28 @@ void BackupKeeper::RecordLineage(const std::string& folder) {
   });
 }
 
-std::optional<BackupSummary> BackupKeeper::NewestIn(const std::string& folder) {
+BackupKeeper::Inspected BackupKeeper::InspectFolder(const std::string& folder) {
   const std::string path = PathOf(folder);
   const std::optional<BackupOwner> owner = BackupRepository::ReadOwner(path).value_or(std::nullopt);
   const BackupOwner self = Identity();
-  if (!owner || !owner->Matches(self)) return std::nullopt;
+  if (!owner || !owner->Matches(self)) return {};
   if (in_cluster_ && !self.lineage.empty() && owner->lineage != self.lineage && CheckWritable(path).ok())
     RecordLineage(folder);
   Inspected& inspected = inspected_[folder];
   if (std::string version = BackupRepository::CatalogVersion(path); version != inspected.version) {
-    absl::StatusOr<BackupCatalog> catalog = BackupRepository::ReadCatalog(path);
-    if (!catalog.ok()) return std::nullopt;  // a list reports the error
-    std::erase_if(catalog->backups, [&](const BackupSummary& backup) {
-      return FileExists(fmt::format("{}/CORRUPT.{}", path, backup.id)).value_or(false);
-    });
-    inspected = {std::move(version), catalog->backups.empty() ? std::nullopt : std::optional(catalog->backups.back())};
+    const absl::StatusOr<BackupCatalog> catalog = BackupRepository::ReadCatalog(path);
+    if (!catalog.ok()) return {};  // a list reports the error
+    inspected = {std::move(version), std::nullopt, {}};
+    for (const uint32_t id : catalog->damaged) inspected.corrupt.push_back({folder, id, 0, broker_});
+    for (const BackupSummary& backup : catalog->backups) {
+      if (BackupRepository::IsMarkedCorrupt(path, backup.id)) {
+        inspected.corrupt.push_back({folder, backup.id, absl::ToUnixSeconds(backup.create_time), broker_});
+      } else {
+        inspected.newest = backup;
+      }
+    }
   }
-  return inspected.newest;
+  return inspected;
 }
 
 std::vector<std::string> BackupKeeper::Folders() const {
@@ -243,9 +266,11 @@ void BackupKeeper::Inspect() {
   BackupSummary newest;
   newest.create_time = absl::InfinitePast();
   UpdateFreshness();
+  std::vector<CorruptBackup> corrupt;
   for (const std::string& folder : Folders()) {
-    const std::optional<BackupSummary> backup = NewestIn(folder);
-    if (backup && backup->create_time > newest.create_time) newest = *backup;
+    const Inspected found = InspectFolder(folder);
+    if (found.newest && found.newest->create_time > newest.create_time) newest = *found.newest;
+    corrupt.insert(corrupt.end(), found.corrupt.begin(), found.corrupt.end());
   }
   const std::string obstacle = usable.ok() ? "" : fmt::format("cannot create backups: {}", ToStd(usable.message()));
   if (!usable.ok() && obstacle != figures().obstacle) {
@@ -253,6 +278,7 @@ void BackupKeeper::Inspect() {
   }
   MutexLock lock(mu_);
   figures_.obstacle = obstacle;
+  figures_.corrupt = std::move(corrupt);
   // Converted once, so that the age does not follow later changes of the clock.
   if (std::exchange(newest_time_, newest.create_time) == newest.create_time) return;
   figures_.last_success = ElapsedNow() - std::max(WallNow() - newest.create_time, absl::ZeroDuration());
@@ -263,10 +289,7 @@ absl::StatusOr<v1::ListBackupsResponse> BackupKeeper::ReadCatalog(const std::str
   RETURN_IF_ERROR(CheckOwner(folder));
   const std::string path = PathOf(folder);
   ASSIGN_OR_RETURN(const BackupCatalog catalog, BackupRepository::ReadCatalog(path));
-  v1::ListBackupsResponse list;
-  for (const BackupSummary& backup : catalog.backups) *list.add_backups() = ToProto(backup, path);
-  for (const uint32_t id : catalog.damaged) list.add_problems(fmt::format("backup {} in {} is corrupt", id, path));
-  return list;
+  return ToProto(catalog, path);
 }
 
 absl::StatusOr<v1::ListBackupsResponse> BackupKeeper::ReadAllCatalogs() {
@@ -463,12 +486,10 @@ void BackupKeeper::List(const v1::ListBackupsRequest& request, Done<v1::ListBack
   if (request.all_folders()) return Answer<Response>(std::move(done), [this] { return ReadAllCatalogs(); });
   Answer<Response>(std::move(done), [this, folder = request.folder()]() -> absl::StatusOr<Response> {
     std::error_code error;
-    Response list;
     // A folder that was never used is not made for a list.
-    if (!std::filesystem::exists(PathOf(folder), error)) return list;
+    if (!std::filesystem::exists(PathOf(folder), error)) return Response();
     ASSIGN_OR_RETURN(const auto repository, Open(folder));
-    for (const BackupSummary& backup : repository->List()) *list.add_backups() = ToProto(backup, repository->path());
-    return list;
+    return ToProto(BackupCatalog{repository->List(), repository->Damaged()}, repository->path());
   });
 }
 
@@ -485,15 +506,18 @@ void BackupKeeper::Verify(const v1::VerifyBackupRequest& request, Done<v1::Backu
 }
 
 void BackupKeeper::Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) {
-  Answer<v1::Backup>(std::move(done),
-                     [this, folder = request.folder(), id = request.backup_id()]() -> absl::StatusOr<v1::Backup> {
-                       ASSIGN_OR_RETURN(const auto repository, Open(folder));
-                       ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
-                       RETURN_IF_ERROR(backup::DeletePart(FirstPathOf(folder), partition_, *repository, id));
-                       RETURN_IF_ERROR(KeepLogs(*repository));
-                       LogFor("backup").info("backup deleted id={} path={}", id, repository->path());
-                       return ToProto(backup, repository->path());
-                     });
+  Answer<v1::Backup>(
+      std::move(done), [this, folder = request.folder(), id = request.backup_id()]() -> absl::StatusOr<v1::Backup> {
+        ASSIGN_OR_RETURN(const auto repository, Open(folder));
+        const absl::StatusOr<BackupSummary> found = repository->Get(id);
+        if (absl::IsNotFound(found.status())) return found.status();
+        v1::Backup deleted = found.ok() ? ToProto(*found, repository->path()) : DamagedBackup(id, repository->path());
+        RETURN_IF_ERROR(backup::DeletePart(FirstPathOf(folder), partition_, *repository, id));
+        Inspect();
+        RETURN_IF_ERROR(KeepLogs(*repository));
+        LogFor("backup").info("backup deleted id={} path={}", id, repository->path());
+        return deleted;
+      });
 }
 
 BackupFigures BackupKeeper::figures() const {

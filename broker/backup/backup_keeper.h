@@ -27,6 +27,13 @@ namespace backup {
 class CompleteBackup;
 }  // namespace backup
 
+struct CorruptBackup {
+  std::string folder;
+  uint32_t id = 0;
+  int64_t create_seconds = 0;  // Unix time; 0: unknown
+  std::string broker;          // that stores it; empty: standalone
+};
+
 // For metrics and the status.
 struct BackupFigures {
   absl::Duration last_success = -absl::InfiniteDuration();  // by ElapsedNow; infinite: there was none
@@ -40,6 +47,7 @@ struct BackupFigures {
   std::string obstacle;  // why none can be made
   bool running = false;
   backup::Freshness freshness;  // only in partition 0
+  std::vector<CorruptBackup> corrupt;
 };
 
 // Makes backups of the running store, one after the other, on a thread of its own: neither the engine nor the edge
@@ -74,7 +82,7 @@ class BackupKeeper final : public BackupDoor {
   void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) override;
 
   // These read backup.dir on the caller's thread, also while a backup is running.
-  // Updates the obstacle and the newest backup in the figures.
+  // Updates the obstacle, the newest backup and the corrupt backups in the figures.
   void Inspect();
   absl::StatusOr<v1::ListBackupsResponse> ReadCatalog(const std::string& folder);
   absl::StatusOr<v1::ListBackupsResponse> ReadAllCatalogs();
@@ -100,6 +108,12 @@ class BackupKeeper final : public BackupDoor {
   // What is to be done once `refused` is OK; otherwise it answers so.
   using Job = std::function<void(const absl::Status& refused)>;
 
+  struct Inspected {
+    std::string version;                  // BackupRepository::CatalogVersion
+    std::optional<BackupSummary> newest;  // that is not corrupt
+    std::vector<CorruptBackup> corrupt;
+  };
+
   void Post(Job job);
   // Tells `done` what comes of `work`.
   template <class Value>
@@ -118,8 +132,8 @@ class BackupKeeper final : public BackupDoor {
   // Whether backups can be written at all, so that this is known before the first one fails some night.
   absl::Status CheckFolder();
   absl::Status CheckOwner(const std::string& folder);
-  // Absent: the folder is empty, foreign or unreadable.
-  std::optional<BackupSummary> NewestIn(const std::string& folder) ABSL_EXCLUSIVE_LOCKS_REQUIRED(inspect_mu_);
+  // Finds nothing in a folder that is foreign or unreadable.
+  Inspected InspectFolder(const std::string& folder) ABSL_EXCLUSIVE_LOCKS_REQUIRED(inspect_mu_);
   // Adds the lineage to a folder that only names this data directory, so that other replicas can use it.
   void RecordLineage(const std::string& folder);
   // Copies the store's data. REQUIRES: copying_, which is over afterwards.
@@ -146,10 +160,6 @@ class BackupKeeper final : public BackupDoor {
   const std::function<void()> on_corruption_;
   const std::function<bool()> is_corrupt_;
 
-  struct Inspected {
-    std::string version;  // BackupRepository::CatalogVersion
-    std::optional<BackupSummary> newest;
-  };
   // These two are held while files are read, which mu_ never is.
   Mutex inspect_mu_;
   std::map<std::string, Inspected> inspected_ ABSL_GUARDED_BY(inspect_mu_);  // by folder

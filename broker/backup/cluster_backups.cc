@@ -107,6 +107,10 @@ void ClusterBackups::Refresh(const ClusterRecord& record) {
       // The backups of a broker that is down still exist.
       if (!response.ok()) return;
       MutexLock lock(mu_);
+      std::vector<CorruptBackup>& corrupt = corrupt_[broker];
+      corrupt.clear();
+      for (const auto& one : response->corrupt())
+        corrupt.push_back({one.folder(), one.id(), one.create_seconds(), broker});
       newest_.erase(broker);
       if (!response->has_newest()) return;
       newest_[broker] = {ElapsedNow() - absl::Microseconds(response->newest().age_micros()), response->newest().bytes(),
@@ -114,8 +118,9 @@ void ClusterBackups::Refresh(const ClusterRecord& record) {
     });
   }
   MutexLock lock(mu_);
-  std::erase_if(newest_,
-                [&](const auto& entry) { return std::count(brokers.begin(), brokers.end(), entry.first) == 0; });
+  const auto has_left = [&](const auto& entry) { return !std::ranges::contains(brokers, entry.first); };
+  std::erase_if(newest_, has_left);
+  std::erase_if(corrupt_, has_left);
   refreshed_ = ElapsedNow();
 }
 
@@ -127,6 +132,15 @@ BackupFigures ClusterBackups::figures() const {
     if (newest.time <= figures.last_success) continue;
     figures.last_success = newest.time;
     figures.last_bytes = newest.bytes;
+  }
+  for (const auto& [broker, backups] : corrupt_) {
+    for (const CorruptBackup& backup : backups) {
+      // Every broker reports the backups of a shared directory.
+      const auto is_same = [&](const CorruptBackup& known) {
+        return known.folder == backup.folder && known.id == backup.id && known.create_seconds == backup.create_seconds;
+      };
+      if (std::ranges::none_of(figures.corrupt, is_same)) figures.corrupt.push_back(backup);
+    }
   }
   if (figures.last_success > figures.last_failure) figures.failure.clear();
   if (ElapsedNow() - refreshed_ > kStalledAfter) {
@@ -200,7 +214,16 @@ absl::StatusOr<PeerResponse> ClusterBackups::Read(const PeerRequest& request) co
     ASSIGN_OR_RETURN(*response.mutable_list(), request.list().all_folders()
                                                    ? local_->ReadAllCatalogs()
                                                    : local_->ReadCatalog(request.list().folder()));
-  } else if (const BackupFigures own = local_->figures(); own.last_success != -absl::InfiniteDuration()) {
+    return response;
+  }
+  const BackupFigures own = local_->figures();
+  for (const CorruptBackup& backup : own.corrupt) {
+    PeerResponse::Corrupt* out = response.add_corrupt();
+    out->set_folder(backup.folder);
+    out->set_id(backup.id);
+    out->set_create_seconds(backup.create_seconds);
+  }
+  if (own.last_success != -absl::InfiniteDuration()) {
     response.mutable_newest()->set_age_micros(absl::ToInt64Microseconds(ElapsedNow() - own.last_success));
     response.mutable_newest()->set_bytes(own.last_bytes);
     response.set_complete_seconds(own.freshness.complete);

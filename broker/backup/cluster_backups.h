@@ -81,7 +81,8 @@ class ClusterBackups final : public BackupDoor {
   CondVar changed_;
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   std::vector<Job> jobs_ ABSL_GUARDED_BY(mu_);
-  std::map<std::string, Newest> newest_ ABSL_GUARDED_BY(mu_);  // of the other brokers
+  std::map<std::string, Newest> newest_ ABSL_GUARDED_BY(mu_);                       // of the other brokers
+  std::map<std::string, std::vector<CorruptBackup>> corrupt_ ABSL_GUARDED_BY(mu_);  // of the other brokers
   absl::Duration refreshed_ ABSL_GUARDED_BY(mu_);
   std::thread thread_;
 };

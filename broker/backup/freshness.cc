@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "broker/storage/disk/backup_manifest.h"
+#include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/storage_files.h"
 #include "common/clock.h"
 #include "common/units.h"
@@ -16,8 +17,7 @@ constexpr absl::Duration kDefaultOffsiteMaxAge = absl::Hours(48);
 
 bool IsMarkedCorrupt(const std::string& set, const BackupManifest& manifest) {
   for (size_t partition = 0; partition < manifest.parts.size(); ++partition) {
-    const std::string mark = fmt::format("{}/CORRUPT.{}", SetOfPartition(set, partition), manifest.parts[partition].id);
-    if (FileExists(mark).value_or(false)) return true;
+    if (BackupRepository::IsMarkedCorrupt(SetOfPartition(set, partition), manifest.parts[partition].id)) return true;
   }
   return false;
 }

@@ -42,10 +42,6 @@ absl::StatusOr<v1::ListBackupsResponse> MergeListings(const std::vector<Listing>
 
 absl::StatusOr<std::string> FindHolder(const std::vector<Listing>& listings, uint32_t id, bool needs_all) {
   ASSIGN_OR_RETURN(const v1::ListBackupsResponse merged, MergeListings(listings));
-  for (const std::string& problem : merged.problems()) {
-    // As BackupKeeper::ReadCatalog words it.
-    if (problem.find(fmt::format(": backup {} in ", id)) != std::string::npos) return absl::DataLossError(problem);
-  }
   const bool is_complete =
       std::all_of(listings.begin(), listings.end(), [](const Listing& listing) { return listing.response.ok(); });
   std::vector<std::string> holders;

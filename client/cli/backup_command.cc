@@ -129,13 +129,15 @@ absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& 
     for (const std::string& problem : response.problems())
       context.Note("the list may be incomplete: " + Printable(problem));
     for (const v1::Backup& backup : response.backups()) {
-      Row row = {{{.title = "ID", .right = true}, {std::to_string(backup.backup_id()), Style::kBold}},
-                 {{.title = "CREATED", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
-                 {{.title = "SIZE", .right = true}, FormatSize(backup.bytes())},
-                 {{.title = "COMMIT", .right = true}, FormatCount(backup.commit_sequence())},
-                 {{.title = "VERSION", .optional = 1}, backup.version()},
-                 {{.title = "LABEL", .shrink_to = 10}, backup.label()},
-                 {{.title = "PATH", .shrink_to = 12, .optional = 1}, backup.path()}};
+      Row row = {
+          {{.title = "ID", .right = true}, {std::to_string(backup.backup_id()), Style::kBold}},
+          {{.title = "CREATED", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
+          {{.title = "SIZE", .right = true}, FormatSize(backup.bytes())},
+          {{.title = "COMMIT", .right = true}, FormatCount(backup.commit_sequence())},
+          {{.title = "STATUS"}, {backup.corrupt() ? "corrupt" : "ok", backup.corrupt() ? Style::kRed : Style::kPlain}},
+          {{.title = "VERSION", .optional = 1}, backup.version()},
+          {{.title = "LABEL", .shrink_to = 10}, backup.label()},
+          {{.title = "PATH", .shrink_to = 12, .optional = 1}, backup.path()}};
       if (!backup.broker().empty()) row.insert(row.end() - 2, {{.title = "BROKER"}, backup.broker()});
       if (one.has_partition()) row.insert(row.begin(), {{.title = "PARTITION"}, std::to_string(one.partition())});
       list.Add(backup, row);

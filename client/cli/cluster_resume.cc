@@ -67,6 +67,9 @@ std::string BetterBackup(CommandContext& context, const std::vector<ClusterAnswe
     }
     for (const std::string& problem : list->problems()) context.Note(Printable(problem));
     for (const v1::Backup& backup : list->backups()) {
+      if (!backup.has_create_time()) {
+        context.Note(Printable(fmt::format("backup {} in {} is corrupt", backup.backup_id(), backup.path())));
+      }
       const std::pair<uint64_t, uint64_t> commit(backup.epoch(), backup.commit_sequence());
       if (commit <= best) continue;
       best = commit;

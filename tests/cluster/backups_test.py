@@ -38,6 +38,14 @@ class BackupCase(ClusterCase):
         backups = json.loads(self.ok("backup", "list", "-o", "json", *options, at=at))["items"]
         return [(backup.get("broker"), backup["backup_id"]) for backup in backups]
 
+    def corrupt_findings(self):
+        findings = json.loads(self.cluster.penstock("status", "-o", "json").stdout).get("findings", [])
+        return [finding for finding in findings if finding["code"] == "backup-corrupt"]
+
+    def corrupt_ids(self):
+        backups = json.loads(self.ok("backup", "list", "-o", "json"))["items"]
+        return [backup["backup_id"] for backup in backups if backup.get("corrupt")]
+
     def commit(self):
         """Enqueues a task, and returns a commit that a later one follows."""
         self.enqueue()
@@ -65,6 +73,34 @@ class BackupCase(ClusterCase):
 
 
 class OwnDirectories(BackupCase):
+    def test_a_corrupt_backup_stays_a_problem_until_it_verifies_or_is_deleted(self):
+        cluster = self.start()
+        self.create()
+        file = cluster.folder / "backups-a/default/rocksdb/private/1/CURRENT"
+        intact = file.read_bytes()
+        file.write_bytes(intact.lower())
+        self.refused(1, "is corrupt", "backup", "verify", "1")
+        self.lead("b")
+        cluster.end("a", how=signal.SIGTERM)
+        cluster.start("a")
+        until("the list marks the backup", lambda: self.corrupt_ids() == [1])
+        self.assertRegex(self.ok("backup", "list"), r"(?m)^ *1 .* corrupt ")
+        (finding,) = until("another leader reports it", self.corrupt_findings)
+        self.assertEqual((finding["severity"], finding["subject"]), ("SEVERITY_PROBLEM", "default"))
+
+        file.write_bytes(intact)
+        self.ok("backup", "verify", "1")
+        self.assertEqual(self.corrupt_ids(), [])
+        until("the problem ends", lambda: not self.corrupt_findings())
+
+        file.unlink()  # now the backup's metadata does not load
+        self.refused(1, "is corrupt", "backup", "verify", "1")
+        self.assertEqual(self.corrupt_ids(), [1])
+        (finding,) = until("the problem returns", self.corrupt_findings)
+        self.ok(*finding["command"].split()[1:], "--yes")
+        self.assertEqual(self.listed(), [])
+        until("the problem ends with the backup", lambda: not self.corrupt_findings())
+
     def test_kept_logs_survive_a_store_copy_and_then_expire(self):
         cluster = self.start()
         archived = self.commit_after(self.create()["commit_sequence"])

@@ -107,13 +107,17 @@ std::map<std::string, uint32_t> ListedChecksums(const std::string& set, uint32_t
   return checksums;
 }
 
-// Writes CORRUPT.ID for each backup that contains `file`. Such a backup is neither fresh nor copied off-site.
+// A marked backup is neither fresh nor copied off-site.
+void WriteCorruptMark(const std::string& set, uint32_t id, const std::string& file) {
+  const absl::Status marked = ReplaceFile(rocksdb::Env::Default(), set, fmt::format("CORRUPT.{}", id), file + "\n");
+  if (!marked.ok()) LogFor("backup").error("cannot mark a corrupt backup error=\"{}\"", ToStd(marked.message()));
+}
+
+// Marks each backup that contains `file`.
 void MarkCorrupt(const BackupRepository& repository, const std::string& file) {
   for (const BackupSummary& backup : repository.List()) {
-    if (!ListedChecksums(repository.path(), backup.id).contains(file)) continue;
-    const absl::Status marked =
-        ReplaceFile(rocksdb::Env::Default(), repository.path(), fmt::format("CORRUPT.{}", backup.id), file + "\n");
-    if (!marked.ok()) LogFor("backup").error("cannot mark a corrupt backup error=\"{}\"", ToStd(marked.message()));
+    if (ListedChecksums(repository.path(), backup.id).contains(file))
+      WriteCorruptMark(repository.path(), backup.id, file);
   }
 }
 
@@ -309,6 +313,10 @@ std::string BackupRepository::CatalogVersion(const std::string& path) {
   return fmt::format("{} {}", version, error.value());
 }
 
+bool BackupRepository::IsMarkedCorrupt(const std::string& path, uint32_t id) {
+  return FileExists(fmt::format("{}/CORRUPT.{}", path, id)).value_or(false);
+}
+
 absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenExisting(const std::string& path) {
   std::error_code error;
   if (!std::filesystem::exists(path + "/BACKUPS", error)) {
@@ -439,7 +447,13 @@ absl::Status BackupRepository::ClearUnverified() {
   return SyncFolder(path_);  // also the name of the folder that the engine has made
 }
 
-absl::Status BackupRepository::Verify(uint32_t id) { return VerifyFiles(id, /*with_content=*/true); }
+absl::Status BackupRepository::Verify(uint32_t id) {
+  absl::Status intact = VerifyFiles(id, /*with_content=*/true);
+  if (absl::IsDataLoss(intact) && writer_ != nullptr && !IsMarkedCorrupt(path_, id)) {
+    WriteCorruptMark(path_, id, fmt::format("meta/{}", id));
+  }
+  return intact;
+}
 
 // RocksDB's own verification cannot be ended early, and a stopping broker does not wait for a terabyte. Its list of a
 // backup's files (schema 1, which is all that 7.8 writes):
@@ -489,7 +503,7 @@ absl::Status BackupRepository::VerifyFile(const std::string& name, uint32_t crc)
 }
 
 absl::Status BackupRepository::Delete(uint32_t id) {
-  RETURN_IF_ERROR(Get(id).status());
+  if (absl::Status found = Get(id).status(); absl::IsNotFound(found)) return found;
   RETURN_IF_ERROR(ToStatus(writer_->DeleteBackup(id)));
   return ClearCorruptMark(path_, id);
 }

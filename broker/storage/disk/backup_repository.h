@@ -4,6 +4,7 @@
 // A folder of backups:
 //
 //   BACKUPS        text, one key=value a line: format, min_reader, instance and lineage (BackupOwner)
+//   CORRUPT.ID     the backup has failed verification
 //   LOCK.penstock  held (flock) by whoever works with the folder
 //   RESTORES       text, a line for each restore: the epoch that its broker begins above
 //   UNVERIFIED     the id of a backup that is being created, or was when its broker crashed
@@ -94,6 +95,8 @@ class BackupRepository {
   static absl::StatusOr<BackupCatalog> ReadCatalog(const std::string& path);
   // Changes whenever the catalog does, and is much cheaper to read.
   static std::string CatalogVersion(const std::string& path);
+  // Whether the backup has failed a verification, and passed none since.
+  static bool IsMarkedCorrupt(const std::string& path, uint32_t id);
 
   const std::string& path() const { return path_; }
   bool writable() const { return writable_; }
@@ -115,6 +118,7 @@ class BackupRepository {
   // Reads all files of a backup and checks their checksums, also the internal ones. NotFound, DataLoss; Cancelled after
   // Stop.
   absl::Status Verify(uint32_t id);
+  // Also deletes a damaged backup.
   absl::Status Delete(uint32_t id);
   // Copies a backup into the folder `db_path`, which is new, and syncs it.
   absl::Status Restore(uint32_t id, const std::string& db_path);

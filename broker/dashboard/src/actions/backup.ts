@@ -12,13 +12,14 @@ export interface Place {
 }
 
 const optionsOf = ({ folder, partition }: Place) => ({ folder, partition: partition?.toString() });
-const nameOf = ({ partition }: Place, backupId = 0) =>
-  partition === undefined ? `${backupId}` : `${backupId} of partition ${partition}`;
+const directoryOf = ({ folder }: Place) => (folder ? ` in ${folder}` : '');
+const nameOf = (place: Place, backupId = 0) =>
+  `${backupId}${place.partition === undefined ? '' : ` of partition ${place.partition}`}${directoryOf(place)}`;
 
 export const createBackup = (place: Place, allPartitions = false): Action => ({
   offered: mayChange('administer'),
   verb: 'Back up now',
-  title: allPartitions ? 'Create a backup of all partitions' : 'Create a backup',
+  title: `Create a backup${allPartitions ? ' of all partitions' : ''}${directoryOf(place)}`,
   text: 'The broker stays online while it copies and verifies its data. The backup continues if you close this page.',
   fields: [{ name: 'label', label: 'Label', hint: 'Optional' }],
   line: ({ label }) => command('backup create', [], { ...optionsOf(place), label }),

@@ -1,7 +1,8 @@
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { createBackup, deleteBackup, verifyBackup, type Place } from '../actions/backup';
 import { call } from '../api/connect';
 import type { Backup, Cluster, ListBackupsResponse } from '../gen/api';
-import { Actions, Card, Empty, Heading, Note } from '../parts/bits';
+import { Actions, Badge, Card, Empty, Heading, Note } from '../parts/bits';
 import { Loading } from '../parts/loading';
 import { Table, type Column } from '../parts/table';
 import { When } from '../parts/time';
@@ -13,15 +14,15 @@ const columns = (place: Place): Column<Backup>[] => [
   {
     title: 'Backup',
     kind: 'text',
-    cell: ({ backupId, label, path, broker }) => (
+    cell: ({ backupId, label, path, broker, corrupt }) => (
       <>
-        <b>{backupId}</b> {label}
+        <b>{backupId}</b> {label} {corrupt && <Badge tone="bad">corrupt</Badge>}
         <small>{broker ? `${broker}: ${path ?? ''}` : path}</small>
       </>
     ),
   },
   { title: 'Created', cell: ({ createTime }) => createTime && <When time={createTime} /> },
-  { title: 'Size', kind: 'number', cell: ({ bytes }) => size(bytes) },
+  { title: 'Size', kind: 'number', cell: ({ bytes }) => bytes && size(bytes) },
   { title: 'Version', cell: ({ version }) => version },
   {
     title: 'Actions',
@@ -71,14 +72,21 @@ function List({ place, backups }: { place: Place; backups: Loaded<ListBackupsRes
   );
 }
 
-const Folder = ({ folder }: Place) => (
-  <input
-    aria-label="Directory"
-    placeholder="Directory: default"
-    defaultValue={folder}
-    onChange={(event) => setParams({ folder: event.currentTarget.value.trim() })}
-  />
-);
+function Folder({ folder = '' }: Place) {
+  const input = useRef<HTMLInputElement>(null);
+  // After a link or the Back button, the field shows the address and not what was typed before.
+  useLayoutEffect(() => {
+    if (input.current) input.current.value = folder;
+  }, [folder]);
+  return (
+    <input
+      ref={input}
+      aria-label="Directory"
+      placeholder="Directory: default"
+      onChange={(event) => setParams({ folder: event.currentTarget.value.trim() })}
+    />
+  );
+}
 
 function OfBroker(place: Place) {
   const backups = useBackups(place);
