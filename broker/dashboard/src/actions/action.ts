@@ -9,7 +9,7 @@ export interface Field {
   /** The option of `penstock` that it stands for, if there is one. */
   name: string;
   label: string;
-  /** The end of its path in the broker's validation errors, such as "times.cron". */
+  /** The end of its path in the broker's validation errors, such as "times.cron". Default: its name or label. */
   path?: string;
   hint?: string;
   initial?: string;
@@ -47,6 +47,8 @@ export interface DryRun {
   batches?: Batch[];
   /** Side effects and exceptions to show before the confirmation. */
   notes?: string[];
+  /** Why the action cannot be confirmed. */
+  refusal?: string;
 }
 
 export interface Action {
@@ -61,6 +63,8 @@ export interface Action {
   /** What has to be typed first, where `penstock` asks for it as well. */
   typed?: string;
   fields?: Field[];
+  /** Builds the action again from the broker's current values, since the page's may be old. The dialog waits for it. */
+  refresh?: (signal: AbortSignal) => Promise<Action>;
   /** Counts the affected tasks, before which the action cannot be confirmed. Bulk actions return the tasks. */
   count?: (signal: AbortSignal, report: (soFar: number) => void) => Promise<number | DryRun>;
   /** A button that switches the dialog to a variant of the action. */

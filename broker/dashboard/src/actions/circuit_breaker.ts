@@ -1,12 +1,12 @@
 // The circuit breaker's part of the throttle dialogs, and the action that closes circuits.
 import { call } from '../api/connect';
 import { num, seconds, toDuration } from '../api/values';
-import type { CircuitBreaker, Throttle } from '../gen/api';
+import type { CircuitBreaker, Throttle, UpdateThrottleRequest } from '../gen/api';
 import { mayChange } from '../state/session';
 import { command, type Options } from '../text/command';
 import { exactSpan, some } from '../text/format';
 import { ifGiven, parseCount, parseSpan } from '../text/parse';
-import type { Action, Field, Values } from './action';
+import { changed, type Action, type Field, type Values } from './action';
 
 const isEnabled = (values: Values) => values['circuit-breaker'] === 'on';
 
@@ -17,7 +17,7 @@ export function breakerFields(breaker?: CircuitBreaker): Field[] {
   const text = (duration: string | undefined) => duration && exactSpan(seconds(duration));
   const setting = (name: string, label: string, hint: string, initial: string | undefined): Field => {
     const path = `circuit_breaker.${name.replaceAll('-', '_')}`;
-    return { name, label, path, hint, initial, shown: isEnabled };
+    return { name, label, path, hint, initial, required: !!initial, shown: isEnabled };
   };
   const errorTypes = breaker?.errorTypes?.join('\n');
   return [
@@ -29,6 +29,7 @@ export function breakerFields(breaker?: CircuitBreaker): Field[] {
     {
       ...setting('error-type', 'Error types, one per line', 'All failures', errorTypes),
       path: 'circuit_breaker.error_types',
+      required: false,
       multiline: true,
     },
   ];
@@ -51,6 +52,36 @@ export function breakerOptions(values: Values): Options {
   const given: Values = isEnabled(values) ? values : {};
   const settings = Object.fromEntries(breakerFields().map(({ name }) => [name, given[name]]));
   return { ...settings, 'circuit-breaker': isEnabled(values), 'error-type': errorTypesIn(given) };
+}
+
+export interface BreakerEdit {
+  options: Options;
+  request: () => UpdateThrottleRequest;
+  /** For the update mask. */
+  paths: string[];
+}
+
+/** Describes only the settings that differ from `before`, so that the broker keeps the others. */
+export function editBreaker(before: CircuitBreaker | undefined, values: Values): BreakerEdit {
+  const { 'circuit-breaker': switched, ...settings } = changed(breakerFields(before), values);
+  if (switched === 'off') {
+    return { options: { 'no-circuit-breaker': true }, request: () => ({ noCircuitBreaker: true }), paths: [] };
+  }
+  const errorTypes = errorTypesIn(settings);
+  const allErrorTypes = settings['error-type'] === '';
+  const setsValues = Object.values(settings).some(Boolean);
+  const addsDefault = !!switched && !setsValues;
+  return {
+    options: {
+      ...settings,
+      'error-type': errorTypes,
+      'all-error-types': allErrorTypes,
+      'circuit-breaker': addsDefault,
+    },
+    request: () =>
+      setsValues || addsDefault ? { circuitBreaker: parseBreaker({ ...settings, 'circuit-breaker': 'on' }) } : {},
+    paths: [...(setsValues ? ['circuitBreaker'] : []), ...(allErrorTypes ? ['circuitBreaker.errorTypes'] : [])],
+  };
 }
 
 /** Without a scope, closes all circuits of the throttle. */

@@ -1,10 +1,10 @@
 import { call } from '../api/connect';
 import { enumWords, num, seconds, stateOf, toDuration, toTaskState, type State } from '../api/values';
 import type { Queue, QueueSettings } from '../gen/api';
-import { mayChange } from '../state/session';
+import { may, mayChange, maySomewhere } from '../state/session';
 import { command, keepingEmpty } from '../text/command';
 import { exactSize, exactSpan } from '../text/format';
-import { parseCount, parseSize, parseSpan } from '../text/parse';
+import { parseCount, parsePositiveCount, parseSize, parseSpan } from '../text/parse';
 import { changed, requireChange, type Action, type Field, type Values } from './action';
 
 interface Setting extends Field {
@@ -59,12 +59,12 @@ function settingsOf(now: QueueSettings): Setting[] {
     {
       ...{ name: 'max-attempts', label: 'Max attempts', path: 'retryPolicy.maxAttempts' },
       initial: String(now.retryPolicy?.maxAttempts ?? ''),
-      write: (text) => ({ retryPolicy: { maxAttempts: parseCount(text) } }),
+      write: (text) => ({ retryPolicy: { maxAttempts: parsePositiveCount(text, 'Max attempts') } }),
     },
     {
       ...{ name: 'max-crashes', label: 'Max crashes', path: 'maxCrashes' },
       initial: String(now.maxCrashes ?? ''),
-      write: (text) => ({ maxCrashes: parseCount(text) }),
+      write: (text) => ({ maxCrashes: parsePositiveCount(text, 'Max crashes') }),
     },
     {
       ...{ name: 'dead-letter-queue', label: 'Dead-letter queue', path: 'deadLetterQueue' },
@@ -115,10 +115,18 @@ function settingsOf(now: QueueSettings): Setting[] {
 
 const workerSettings = ['retryPolicy', 'maxCrashes', 'runTimeout'];
 
+/** Settings that send data to another queue need more permissions, except to turn them off. */
+function maySet({ name, initial }: Setting, queue: string): boolean {
+  if (name === 'dead-letter-queue') return !!initial || (may('read-payloads', queue) && maySomewhere('submit'));
+  if (name === 'events-queue') return !!initial || maySomewhere('submit');
+  return name !== 'events-result' || initial === 'yes' || may('read-payloads', queue);
+}
+
 /** `sqsOnly` omits the settings that SQS consumers ignore or set through the redrive policy. */
 export function changeSettings({ name = '', settings: now = {} }: Queue, sqsOnly: boolean): Action {
   const fields = settingsOf(now)
     .filter(({ path }) => !sqsOnly || !workerSettings.some((setting) => path.startsWith(setting)))
+    .filter((field) => maySet(field, name))
     .map((field) => ({ required: !!field.initial, ...field }));
   return {
     offered: mayChange('administer', name),
@@ -126,6 +134,8 @@ export function changeSettings({ name = '', settings: now = {} }: Queue, sqsOnly
     title: `Edit the settings of ${name}`,
     text: 'Changes apply to tasks that are enqueued, fail or finish from now on.',
     fields,
+    refresh: async (signal) =>
+      changeSettings((await call('AdminService/GetQueue', { name }, signal)).queue ?? {}, sqsOnly),
     line: (values) => command('queue update', [name], keepingEmpty(changed(fields, values))),
     async run({ values }) {
       const changes = requireChange(changed(fields, values));

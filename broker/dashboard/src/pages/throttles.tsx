@@ -9,6 +9,7 @@ import { Loading } from '../parts/loading';
 import { found, Search } from '../parts/search';
 import { Table, type Column } from '../parts/table';
 import { Ago } from '../parts/time';
+import { useNow } from '../state/clock';
 import { useLoad } from '../state/load';
 import { href, tasksHref, type Params } from '../state/route';
 import { count, some, throttleRate } from '../text/format';
@@ -52,6 +53,14 @@ function Waiters({ throttle, meter: { scope } }: { throttle: Throttle; meter: Th
 function ThrottleBadge({ throttle }: { throttle: Throttle }) {
   if (throttle.openCircuits) return <Badge tone="bad">{some(num(throttle.openCircuits), 'open circuit')}</Badge>;
   return throttle.waitingMeters ? <Badge tone="warn">throttling</Badge> : null;
+}
+
+const throttledTasks = (throttle: Throttle) =>
+  (throttle.moreThrottledTasks ? 'at least ' : '') + some(num(throttle.throttledTasks), 'task');
+
+/** The time comes from the last poll, so it may have passed. */
+function NextStart({ time }: { time: string }) {
+  return Date.parse(time) > useNow() ? <Ago time={time} /> : <>now</>;
 }
 
 const waitingMeters = ({ meters = [] }: Throttle) => meters.filter((meter) => meter.waiting);
@@ -143,19 +152,19 @@ const meterColumns = (throttle: Throttle): Column<ThrottleMeter>[] => [
       return <Badge tone={limited ? 'warn' : 'good'}>{limited ?? 'ready'}</Badge>;
     },
   },
-  { title: 'Next start', cell: ({ openTime }) => openTime && <Ago time={openTime} /> },
+  { title: 'Next start', cell: ({ openTime }) => openTime && <NextStart time={openTime} /> },
   { title: 'Running', kind: 'number', cell: ({ running }) => throttle.maxRunning && count(running) },
   {
     title: throttle.unit ? `Available (${throttle.unit})` : 'Tokens left',
     kind: 'number',
     cell: ({ available }) => throttle.rate && count(available),
   },
-  { title: 'Waiting lanes', kind: 'number', cell: ({ waiting }) => count(waiting) },
+  { title: 'Throttled tasks', kind: 'number', cell: (meter) => count(meter.throttledTasks) },
   ...(throttle.circuitBreaker ? circuitColumns(throttle) : []),
 ];
 
 const byUrgency = (a: ThrottleMeter, b: ThrottleMeter) =>
-  Number(isTripped(b)) - Number(isTripped(a)) || num(b.waiting) - num(a.waiting);
+  Number(isTripped(b)) - Number(isTripped(a)) || num(b.throttledTasks) - num(a.throttledTasks);
 
 export function OneThrottle({ name }: { name: string }) {
   const loaded = useLoad<Throttle>(
@@ -182,6 +191,7 @@ export function OneThrottle({ name }: { name: string }) {
                   ['Applies to', countsOf(throttle)],
                   ['Limit', limitOf(throttle)],
                   ['Burst', throttle.rate?.burst && count(throttle.rate.burst)],
+                  ['Throttled', throttledTasks(throttle)],
                   ['Note', throttle.note],
                   ['Updated', throttle.updateTime && <Ago time={throttle.updateTime} />],
                 ]}

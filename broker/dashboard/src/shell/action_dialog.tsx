@@ -1,4 +1,4 @@
-import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import {
   lastOutcome,
   openAction,
@@ -8,6 +8,8 @@ import {
   type Outcome,
   type Values,
 } from '../actions/action';
+import { locateError } from '../actions/field_errors';
+import { countsByState } from '../api/bulk_jobs';
 import { asCallError } from '../api/connect';
 import { Copyable, Note } from '../parts/bits';
 import { Input, valuesOf } from '../parts/field';
@@ -44,13 +46,6 @@ function useCount(action: Action): Counted {
 
 const previewDelayMs = 250;
 
-/** Finds the form field that an error such as "schedule.times.cron: invalid hour" is about. */
-function locateError(message: string, fields: Field[]): { field?: Field; text: string } {
-  const [, location = '', text = ''] = /^([\w.]+): (.*)$/s.exec(message) ?? [];
-  const field = fields.find(({ path }) => path && location.endsWith(path));
-  return { field, text: field ? text : message };
-}
-
 /** Returns the preview, or an error and the field that it belongs to. */
 function usePreview({ preview: describe, fields = [] }: Action, values: Values) {
   const [preview, setPreview] = useState<{ field?: Field; text: string }>({ text: '' });
@@ -76,41 +71,83 @@ function usePreview({ preview: describe, fields = [] }: Action, values: Values) 
   return preview;
 }
 
-function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome) => void }) {
+/** The last edit that was sent. Its dialog may be closed and reopened before the broker has applied it. */
+let lastEdit: Promise<unknown> | undefined;
+
+/** Returns the action with the broker's current values, or neither it nor a failure while they are loading. */
+function useRefreshed(opened: Action): { action?: Action; failure?: string } {
+  const [refreshed, setRefreshed] = useState<{ action?: Action; failure?: string }>({});
+  useLayoutEffect(() => {
+    const request = new AbortController();
+    const { refresh } = opened;
+    if (refresh) {
+      Promise.allSettled([lastEdit])
+        .then(() => refresh(request.signal))
+        .then(
+          (current) => setRefreshed({ action: { ...opened, ...current } }),
+          (error: unknown) => setRefreshed({ failure: asCallError(error).message }),
+        );
+    }
+    return () => request.abort();
+  }, [opened]);
+  return opened.refresh ? refreshed : { action: opened };
+}
+
+interface AskingProps {
+  action: Action;
+  onDone: (outcome: Outcome) => void;
+  onFailure: (text: string) => void;
+}
+
+function Asking({ action, onDone, onFailure }: AskingProps) {
   const { fields = [], typed, danger, variant } = action;
   const initialValues = Object.fromEntries(fields.map(({ name, initial }) => [name, initial]));
   const [values, setValues] = useState<Values>(initialValues);
   const [confirmation, setConfirmation] = useState('');
   const [progress, setProgress] = useState<string>();
   const [failure, setFailure] = useState<string>();
+  const [mayBeApplied, setMayBeApplied] = useState(false);
   const counted = useCount(action);
   const preview = usePreview(action, values);
   const requestId = useMemo(newRequestId, [JSON.stringify(values)]);
   const { batches = [] } = counted;
   const line = action.line(values, batches);
-  const applicable = counted.done && (counted.total > 0 || !action.needsTasks);
+  const applicable = counted.done && !counted.refusal && (counted.total > 0 || !action.needsTasks);
   const ready = applicable && progress === undefined && confirmation === (typed ?? '');
 
   const run = async () => {
     setFailure(undefined);
     setProgress('Working…');
     try {
-      onDone(await action.run({ batches, values, requestId, report: setProgress }));
+      const running = action.run({ batches, values, requestId, report: setProgress });
+      if (action.refresh) lastEdit = running;
+      onDone(await running);
     } catch (thrown) {
       const error = asCallError(thrown);
-      const { field, text: problem } = locateError(error.message, fields);
-      const text =
-        sentence(field ? `${field.label}: ${problem}` : problem) +
-        (error.away ? ' The action may still have been applied.' : '');
+      const { label, text: problem } = locateError(error.message, fields);
+      let text = sentence(label ? `${label}: ${problem}` : problem);
+      if (error.away) {
+        text += ' The outcome is unknown: the action may still have been applied.';
+        setMayBeApplied(true);
+      } else if (mayBeApplied) {
+        text += ' Your earlier attempt may have been applied.';
+      }
       setFailure(text);
       setProgress(undefined);
-      if (openAction.value !== action) lastOutcome.set({ text: `${action.title} failed. ${text}` });
+      onFailure(error.away ? `${action.title}: ${text}` : `${action.title} failed. ${text}`);
     }
     reloadAll();
   };
 
+  // The dialog has placed the focus before a refreshed form appears.
+  const form = useRef<HTMLFormElement>(null);
+  useLayoutEffect(() => {
+    if (action.refresh) form.current?.querySelector<HTMLElement>('input, select, textarea')?.focus();
+  }, []);
+
   return (
     <form
+      ref={form}
       onInput={(event) => {
         const { confirmation = '', ...given } = valuesOf(event.currentTarget);
         setConfirmation(confirmation);
@@ -127,10 +164,19 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
     >
       {counted.failure ? (
         <Note tone="bad">{sentence(`Could not count the tasks: ${counted.failure}`)}</Note>
+      ) : counted.refusal ? (
+        <Note tone="bad">{sentence(counted.refusal)}</Note>
       ) : (
         action.concerns && (
           <p class={`note concerns ${danger ? 'bad' : 'busy'}`} role="status">
             {counted.done ? action.concerns(counted.total, values) : `Counting… ${count(counted.total)} so far`}{' '}
+            {batches.length > 0 && (
+              <small>
+                {countsByState(batches)
+                  .map(([state, tasks]) => `${count(tasks)} ${state}`)
+                  .join(', ')}
+              </small>
+            )}{' '}
             {batches.some(({ filter }) => !action.title.endsWith(` ${filter.queue ?? ''}`)) && (
               <small>{batches.map(({ filter, size }) => `${count(size)} in ${filter.queue ?? ''}`).join(', ')}</small>
             )}
@@ -190,13 +236,27 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
   );
 }
 
+const CloseButton = () => (
+  <div class="buttons">
+    <button type="button" onClick={close}>
+      Close
+    </button>
+  </div>
+);
+
 function Dialog({ action }: { action: Action }) {
   const [shown, show] = useState<Outcome>();
+  const current = useRefreshed(action);
+  // The user may close this dialog while its action runs, and even open the same action again.
+  const closed = useRef(false);
+  useLayoutEffect(() => openAction.subscribe(() => (closed.current ||= openAction.value !== action)), []);
+  const onFailure = (text: string) => {
+    if (closed.current) lastOutcome.set({ text });
+  };
   const onDone = (outcome: Outcome) => {
     if (outcome.copy || outcome.warning) return show(outcome);
     lastOutcome.set(outcome);
-    // The reader may have closed this dialog meanwhile, and gone elsewhere.
-    if (openAction.value !== action) return;
+    if (closed.current) return;
     close();
     if (outcome.leaveTo) go(outcome.leaveTo);
   };
@@ -207,14 +267,23 @@ function Dialog({ action }: { action: Action }) {
           <p role="status">{shown.text}</p>
           {shown.warning && <p role="alert">Warning: {shown.warning}</p>}
           {shown.copy && <Copyable text={shown.copy} />}
-          <div class="buttons">
-            <button type="button" onClick={close}>
-              Close
-            </button>
-          </div>
+          <CloseButton />
         </div>
+      ) : current.action ? (
+        <Asking action={current.action} onDone={onDone} onFailure={onFailure} />
       ) : (
-        <Asking action={action} onDone={onDone} />
+        <div class="stack">
+          {current.failure ? (
+            <p class="note bad" role="alert">
+              {sentence(`Could not load the current values: ${current.failure}`)}
+            </p>
+          ) : (
+            <p class="muted" role="status">
+              Loading…
+            </p>
+          )}
+          <CloseButton />
+        </div>
       )}
     </Modal>
   );

@@ -42,6 +42,13 @@ export function parseCount(text: string): number {
   return Number(text.replaceAll(',', ''));
 }
 
+/** For fields in which the API would take 0 as "use the default". */
+export function parsePositiveCount(text: string, label: string): number {
+  const count = parseCount(text);
+  if (count === 0) throw new Error(`${label} must be at least 1`);
+  return count;
+}
+
 /** Returns bytes. K and KiB are binary units, and KB is a decimal unit. */
 export function parseSize(text: string): number {
   const [, value = 'NaN', prefix = ' ', suffix] =
