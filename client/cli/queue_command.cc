@@ -420,6 +420,21 @@ absl::StatusOr<int> DeleteMisplacedQueue(CommandContext& context, const RemoveAr
   return kExitOk;
 }
 
+void NoteFeedingSchedules(CommandContext& context, const std::string& queue) {
+  const auto note = [&](const v1::Schedule& schedule) {
+    if (schedule.task().queue() != queue) return;
+    context.Note(
+        Printable(fmt::format("schedule {} enqueues into this queue; unless you delete it too, its next run creates "
+                              "the queue again with the default settings",
+                              schedule.name())));
+  };
+  const absl::Status listed = WalkPages(context, {.limit = 0, .page_token = ""}, &ScheduleStub::ListSchedules,
+                                        v1::ListSchedulesRequest(), &v1::ListSchedulesResponse::schedules, note)
+                                  .status();
+  if (!listed.ok())
+    context.Note(Printable("cannot check whether a schedule feeds this queue: " + std::string(listed.message())));
+}
+
 absl::StatusOr<int> DeleteQueue(CommandContext& context, const RemoveArguments& arguments) {
   if (arguments.partition) return DeleteMisplacedQueue(context, arguments, *arguments.partition);
   const std::string& name = arguments.queue;
@@ -440,6 +455,7 @@ absl::StatusOr<int> DeleteQueue(CommandContext& context, const RemoveArguments& 
                     "`penstock queue purge {} --finished`",
                     events, name));
   }
+  NoteFeedingSchedules(context, name);
   if (arguments.dry_run) {
     if (!empty && !arguments.force)
       context.Note(fmt::format("deleting queue {} needs --force: it has {}", name, tasks));

@@ -1,15 +1,15 @@
 import { sizeOf } from '../api/bulk_jobs';
 import { asCallError, call } from '../api/connect';
-import { countTasks } from '../api/lists';
+import { allPages, countTasks } from '../api/lists';
 import { num, toDuration, toTaskState, waitingOf } from '../api/values';
 import type { HeldKey, Queue, QueuePause, QueueStats, TaskFilter } from '../gen/api';
-import { partOf } from '../rules/troubles';
+import { partOf } from '../text/pause';
 import { href, taskHref } from '../state/route';
 import { mayChange, session } from '../state/session';
 import { command } from '../text/command';
 import { some } from '../text/format';
 import { ifGiven, parseCount, parseSpan } from '../text/parse';
-import type { Action, Values } from './action';
+import type { Action, DryRun, Values } from './action';
 import { bulkCommand, deletableStates, matchingAction } from './bulk';
 import { checkPayload, newPayload, payloadEditor } from './payload';
 
@@ -105,6 +105,23 @@ export const purgeQueue = ({ name = '' }: Queue): Action => ({
   },
 });
 
+/** The broker keeps a dead-letter queue, so its tasks must not be deleted first. */
+const deletionRefusal = ({ deadLetterSources }: Queue) =>
+  deadLetterSources &&
+  `This is the dead-letter queue of ${deadLetterSources.join(', ')}. Change that setting before you delete it`;
+
+async function scheduleNotes(queue: string, signal: AbortSignal): Promise<string[]> {
+  const schedules = await allPages(async (pageToken) => {
+    const page = await call('ScheduleService/ListSchedules', { pageSize: 1000, pageToken }, signal);
+    return [page.schedules, page.nextPageToken];
+  });
+  const names = schedules.filter(({ task }) => task?.queue === queue).map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [
+    `This queue is fed by ${some(names.length, 'schedule')}: ${names.join(', ')}. The next run creates the queue again, with the default settings`,
+  ];
+}
+
 export function deleteQueue({ name = '' }: Queue): Action {
   const filter: TaskFilter = { queue: name, states: [...purgedStates, 'TASK_STATE_DEAD'] };
   const deleteTasks = matchingAction('delete', filter);
@@ -112,7 +129,10 @@ export function deleteQueue({ name = '' }: Queue): Action {
   const finished: TaskFilter = { queue: name, states: ['TASK_STATE_COMPLETED', 'TASK_STATE_CANCELLED'] };
   let counted: { stats?: QueueStats; retained: number } = { retained: 0 };
   const checkIdle = async (maxCancelled = 0) => {
-    const stats = await statsOf(name);
+    const { queue = {} } = await call('AdminService/GetQueue', { name });
+    const refusal = deletionRefusal(queue);
+    if (refusal) throw new Error(refusal);
+    const { stats } = queue;
     const growth = (total: 'completedTotal' | 'cancelledTotal') =>
       Math.abs(num(stats?.[total]) - num(counted.stats?.[total]));
     if (stats?.running || growth('completedTotal') > 0 || growth('cancelledTotal') > maxCancelled) {
@@ -129,13 +149,20 @@ export function deleteQueue({ name = '' }: Queue): Action {
     fields: [],
     needsTasks: false,
     async count(signal, report) {
-      const stats = await statsOf(name, signal);
+      const { queue = {} } = await call('AdminService/GetQueue', { name }, signal);
+      const refusal = deletionRefusal(queue);
+      if (refusal) return { total: 0, refusal };
       const { values } = await countTasks(finished, Infinity, signal);
       counted = {
-        stats,
+        stats: queue.stats,
         retained: num(values.get('completed')) + num(values.get('cancelled')),
       };
-      return deleteTasks.count(signal, report);
+      const tasks = await deleteTasks.count(signal, report);
+      const feeders = await scheduleNotes(name, signal).catch((error: unknown) => [
+        `Could not check whether a schedule feeds this queue: ${asCallError(error).message}`,
+      ]);
+      const dryRun: DryRun = typeof tasks === 'number' ? { total: tasks } : tasks;
+      return { ...dryRun, notes: [...(dryRun.notes ?? []), ...feeders] };
     },
     concerns: (total) =>
       counted.retained > 0
