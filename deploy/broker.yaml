@@ -84,6 +84,10 @@ web:
   # a warning color for production.
   environment_color: gray
 
+  # URL of a task's logs or trace, with {task_id}, {trace_id}, {queue}, {type}, {start_ms} or
+  # {end_ms}. Set it to link the dashboard to your tools. It is visible before sign-in.
+  task_link: ""
+
   # Reject all changes on the web port. Enable it for a view-only dashboard.
   read_only: false
 

@@ -86,6 +86,10 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
              "Color of the environment name: red, orange, yellow, green, blue, purple, gray or \"#rrggbb\".",
              "Use a warning color for production."},
             &o->web.environment_color);
+  set->Text({"web.task_link",
+             "URL of a task's logs or trace, with {task_id}, {trace_id}, {queue}, {type}, {start_ms} or {end_ms}.",
+             "Set it to link the dashboard to your tools. It is visible before sign-in."},
+            &o->web.task_link);
   set->Bool({"web.read_only", "Reject all changes on the web port.", "Enable it for a view-only dashboard."},
             &o->web.read_only);
   set->Text({"web.dashboard_dir", "Directory with the dashboard's files. Empty uses the built-in files.",

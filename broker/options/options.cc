@@ -169,6 +169,9 @@ class Validator {
           "invalid color '{}'; expected red, orange, yellow, green, blue, purple, gray or \"#rrggbb\"",
           web.environment_color);
     }
+    if (const absl::Status link = CheckTaskLink(web.task_link); !web.task_link.empty() && !link.ok()) {
+      Add("web.task_link", "{}", ToStd(link.message()));
+    }
     if (!web.dashboard_dir.empty()) Readable("web.dashboard_dir", web.dashboard_dir + "/index.html");
     if (web.address.empty() || web.address == kAutoWebAddress) return;
     const absl::StatusOr<ListenAddress> address = ParseListenAddress(web.address);

@@ -25,12 +25,16 @@ const char* ContentTypeOfFile(std::string_view name) {
   return name.ends_with(".svg") ? "image/svg+xml" : nullptr;
 }
 
+std::string MetaTag(std::string_view name, const std::string& content) {
+  return fmt::format(R"(<meta name="penstock-{}" content="{}" />)", name,
+                     absl::StrReplaceAll(content, {{"&", "&amp;"}, {"\"", "&quot;"}, {"<", "&lt;"}, {">", "&gt;"}}));
+}
+
 // Read by src/state/environment.ts.
 std::string EnvironmentTags(const WebOptions& options) {
-  return fmt::format(
-      R"(<meta name="penstock-environment" content="{}" /><meta name="penstock-environment-color" content="{}" />)",
-      absl::StrReplaceAll(options.environment, {{"&", "&amp;"}, {"\"", "&quot;"}, {"<", "&lt;"}, {">", "&gt;"}}),
-      ParseEnvironmentColor(options.environment_color).value());
+  return MetaTag("environment", options.environment) +
+         MetaTag("environment-color", ParseEnvironmentColor(options.environment_color).value()) +
+         MetaTag("task-link", options.task_link);
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_replace.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -14,6 +15,31 @@ std::string HostOfAuthority(std::string_view authority) {
   std::string host = absl::AsciiStrToLower(ToAbsl(authority.substr(0, end)));
   if (host.ends_with('.')) host.pop_back();
   return host;
+}
+
+absl::Status CheckTaskLink(std::string_view text) {
+  constexpr size_t kMaxBytes = 4 << 10;
+  const auto is_visible = [](unsigned char c) { return absl::ascii_isgraph(c) && c != '\\'; };
+  if (text.size() > kMaxBytes || !std::ranges::all_of(text, is_visible)) {
+    return absl::InvalidArgumentError(
+        "must be at most 4 KiB; percent-encode spaces, backslashes and non-ASCII characters");
+  }
+  const size_t scheme = text.starts_with("https://") ? 8 : text.starts_with("http://") ? 7 : 0;
+  const std::string_view host = text.substr(scheme, text.find_first_of("/?#", scheme) - scheme);
+  if (scheme == 0 || host.empty() || host.find_first_of("{}@") != std::string_view::npos) {
+    return absl::InvalidArgumentError(
+        "must start with http:// or https:// and a host, without placeholders or credentials in it");
+  }
+  // The dashboard's src/text/task_link.ts fills these in.
+  const std::string rest = absl::StrReplaceAll(
+      std::string(text),
+      {{"{task_id}", ""}, {"{trace_id}", ""}, {"{queue}", ""}, {"{type}", ""}, {"{start_ms}", ""}, {"{end_ms}", ""}});
+  if (rest.size() == text.size() || rest.find_first_of("{}") != std::string::npos) {
+    return absl::InvalidArgumentError(
+        "must use the placeholders {task_id}, {trace_id}, {queue}, {type}, {start_ms} or {end_ms}; write other braces "
+        "as %7B and %7D");
+  }
+  return absl::OkStatus();
 }
 
 std::optional<std::string> ParseEnvironmentColor(std::string_view text) {

@@ -25,6 +25,7 @@ struct WebOptions {
   std::string user_header = {};  // empty: no single sign-on
   std::string environment = {};
   std::string environment_color = "gray";
+  std::string task_link = {};  // empty: no link
   bool read_only = false;
   std::string dashboard_dir;  // empty: the built-in files
   size_t connections_max = 2'000;
@@ -44,6 +45,9 @@ absl::StatusOr<WebUrl> ParseWebUrl(std::string_view text);
 
 // Converts a value of web.environment_color to "#rrggbb". Absent: it is invalid.
 std::optional<std::string> ParseEnvironmentColor(std::string_view text);
+
+// Checks a value of web.task_link. InvalidArgument says what would be valid.
+absl::Status CheckTaskLink(std::string_view text);
 
 // Of "host:port", as in a header Host: in small letters, without a last dot; IPv6 keeps its brackets.
 std::string HostOfAuthority(std::string_view authority);

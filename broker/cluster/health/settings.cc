@@ -47,6 +47,7 @@ constexpr std::string_view kTuning[] = {"backup.offsite_max_age",
                                         "web.dashboard_dir",
                                         "web.environment",
                                         "web.environment_color",
+                                        "web.task_link",
                                         "web.url"};
 
 bool IsAmong(std::string_view word, std::span<const std::string_view> words) {

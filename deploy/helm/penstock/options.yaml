@@ -114,6 +114,7 @@ broker:
   - web.hosts
   - web.origins
   - web.read_only
+  - web.task_link
   - web.trusted_proxies
   - web.url
   - web.user_header

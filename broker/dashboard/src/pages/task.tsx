@@ -6,6 +6,7 @@ import type {
   ExplainTaskResponse,
   GetWorkflowResponse,
   Progress,
+  StepFailure,
   Task,
   WaitReasonCode,
   WorkflowStop,
@@ -19,6 +20,7 @@ import { Reasons } from '../parts/reasons';
 import { Ago, When } from '../parts/time';
 import { canBeOutboxUid } from '../search/identifiers';
 import { useNow } from '../state/clock';
+import { environment } from '../state/environment';
 import { useLoad, type Turn } from '../state/load';
 import { href, queueHref, taskHref, tasksHref } from '../state/route';
 import { may } from '../state/session';
@@ -27,8 +29,10 @@ import { stripAnsi } from '../text/ansi';
 import { command } from '../text/command';
 import { count, duration, estimate, namedCosts, sentence, some, span } from '../text/format';
 import { currentStepOf, deadHeadline } from '../text/task';
+import { taskLink } from '../text/task_link';
 import { ParentLink } from '../workflow/parent_link';
 import { readWorkflow } from '../workflow/read';
+import { FailedAttempt } from '../workflow/step_details';
 import { WorkflowView } from '../workflow/view';
 import { Attempts, Failure } from './task_attempts';
 import { Log } from './task_log';
@@ -157,9 +161,19 @@ function Dead({ task }: { task: Task }) {
     <section class="verdict bad" aria-label="Failure">
       <h2>{deadHeadline(task)}</h2>
       {error && <Failure error={{ ...error, detail: undefined }} />}
+      {task.progress && <ProgressReport progress={task.progress} />}
     </section>
   );
 }
+
+const FailingStep = ({ failure, ended }: { failure: StepFailure; ended: boolean }) => (
+  <section class="verdict warn" aria-label="Failing step">
+    <h2>
+      {ended ? 'Timed out while retrying' : 'Retrying'} step {failure.step}
+    </h2>
+    {failure.error && <FailedAttempt failure={failure} />}
+  </section>
+);
 
 const Stopped = ({ stop: { step, message, time } }: { stop: WorkflowStop }) => (
   <section class="verdict warn" aria-label="Why this workflow is stopped">
@@ -178,6 +192,15 @@ function Elapsed({ start, end }: { start: string; end: string | undefined }) {
   return <>{span(((end ? Date.parse(end) : now) - Date.parse(start)) / 1000)}</>;
 }
 
+function LogsLink({ task }: { task: Task }) {
+  const link = taskLink(environment.taskLink, task, useNow());
+  return link ? (
+    <a href={link} target="_blank" rel="noreferrer">
+      Logs and trace
+    </a>
+  ) : null;
+}
+
 function Details({ task, workflow }: Story) {
   const { spec: { queue, type, key, group, tags, headers = {}, workerLabels = {}, ...spec } = {} } = task;
   const when = (time: string | undefined) => time && <When time={time} />;
@@ -190,13 +213,13 @@ function Details({ task, workflow }: Story) {
   const pairs = (map: Record<string, string>) =>
     Object.keys(map).length > 0 && Object.entries(map).map((pair) => <div key={pair[0]}>{pair.join(' = ')}</div>);
   const { 'penstock-schedule': schedule, 'penstock-rerun-of': rerunOf } = headers;
-  const { deadLetterSource: source, supersededBy, workflowStartTime } = task;
+  const { deadLetterSource: source, supersededBy, workflowStartTime, progress } = task;
   // Dead-lettering also increases the revision.
   const edits = (task.revision ?? 0) - (source ? 1 : 0);
   const sqs = status.value.data && sqsOnlySettings(status.value.data, queue);
   const maxAttempts = sqs && !sqs.maxReceiveCount ? undefined : task.maxAttempts;
   return (
-    <Card title="Details">
+    <Card title="Details" tools={<LogsLink task={task} />}>
       <Facts
         rows={[
           ['Queue', <a href={queueHref(queue)}>{queue}</a>],
@@ -205,6 +228,12 @@ function Details({ task, workflow }: Story) {
           ['Type', among('type', type)],
           ['Release', task.release],
           ['Current step', currentStepOf(task)],
+          [
+            'Last progress',
+            progress &&
+              isFinal(stateOf(task.state)) &&
+              `${Math.round(progress.percent ?? 0)}% ${stripAnsi(progress.text ?? '')}`,
+          ],
           ['Duration', workflowStartTime && <Elapsed start={workflowStartTime} end={task.endTime} />],
           ['Children', task.isWorkflow && <a href={tasksHref({ parent: task.taskId })}>View children</a>],
           ['Priority', task.priority],
@@ -266,7 +295,13 @@ function Contents({ task }: { task: Task }) {
         />
       )}
       {(state === 'completed' || state === 'cancelled') && !task.inputKept ? (
-        without('The payload was not retained. Enable "Keep input" in the queue settings to retain payloads.')
+        <Card title="Payload">
+          <p class="muted">
+            The payload was not retained, because payloads can hold secrets. To search, view and rerun the tasks that
+            finish from now on, enable "Keep input" in the <a href={queueHref(spec.queue)}>queue's settings</a>:
+          </p>
+          <Copyable text={command('queue update', [spec.queue], { 'keep-input': 'yes' })} />
+        </Card>
       ) : (
         <Content title="Payload" base64={spec.payload} contentType={spec.contentType} fileName={`${taskId}.payload`} />
       )}
@@ -284,6 +319,7 @@ export function OneTask({ id }: { id: string }) {
   const badges = task && (
     <>
       <StateBadge state={stateOf(task.state)} />
+      {task.snoozed && <Badge tone="plain">snoozed</Badge>}
       <Badge tone="plain">{task.spec?.type}</Badge>
     </>
   );
@@ -310,6 +346,7 @@ export function OneTask({ id }: { id: string }) {
                 </p>
               )}
               {task.stop && <Stopped stop={task.stop} />}
+              {task.failingStep && !task.endTime && <FailingStep failure={task.failingStep} ended={false} />}
               {task.state === 'TASK_STATE_BLOCKED' ? (
                 <Blocked {...{ task, why, workflow }} />
               ) : (
@@ -317,6 +354,7 @@ export function OneTask({ id }: { id: string }) {
               )}
               {task.state === 'TASK_STATE_RUNNING' && <Runs task={task} why={why} />}
               {task.state === 'TASK_STATE_DEAD' && <Dead task={task} />}
+              {task.failingStep && task.endTime && <FailingStep failure={task.failingStep} ended />}
               {task.cancelReason && <Note tone="plain">{sentence(`Cancellation reason: ${task.cancelReason}`)}</Note>}
               {workflow && <WorkflowView task={task} workflow={workflow} />}
               <div class="columns uneven">

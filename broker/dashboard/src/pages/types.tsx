@@ -1,7 +1,7 @@
 // Throughput, failure rate, wait time and run time by task type.
 import { num } from '../api/values';
 import type { StatsRow, TaskStats } from '../gen/api';
-import { Card, Empty, Heading } from '../parts/bits';
+import { Badge, Card, Empty, Heading } from '../parts/bits';
 import { failureRate, HistoryCharts, percentile, RangeChoice } from '../parts/figures';
 import { Loading } from '../parts/loading';
 import { found, Search } from '../parts/search';
@@ -27,7 +27,25 @@ const figure = (
   },
 });
 
-const columnsFor = (rows: StatsRow[]): Column<StatsRow>[] => [
+/** The broker decides which failure rates are too high. */
+function failureColumn({ queues }: Status): Column<StatsRow> {
+  const column = figure('Failure rate', failureRate, percent);
+  const findings = new Map(queues.map(({ name, findings = [] }) => [name, findings]));
+  return {
+    ...column,
+    cell(row) {
+      const failing = findings.get(row.queue)?.find(({ code, type }) => code === 'failing' && type === row.type);
+      if (!failing) return column.cell(row);
+      return (
+        <span title={failing.cause}>
+          <Badge tone="bad">failing</Badge> <b class="alarm">{column.cell(row)}</b>
+        </span>
+      );
+    },
+  };
+}
+
+const columnsFor = (rows: StatsRow[], status: Status): Column<StatsRow>[] => [
   {
     title: 'Type',
     kind: 'text',
@@ -47,20 +65,20 @@ const columnsFor = (rows: StatsRow[]): Column<StatsRow>[] => [
     (stats) => stats?.throughput ?? 0,
     rateFormatFor(rows.map(({ stats }) => stats?.throughput ?? 0)),
   ),
-  figure('Failure rate', failureRate, percent),
+  failureColumn(status),
   figure('Wait p50', percentile('waitTime', 'p50'), latency),
   figure('Wait p95', percentile('waitTime', 'p95'), latency),
   figure('Run p50', percentile('runTime', 'p50'), latency),
   figure('Run p95', percentile('runTime', 'p95'), latency),
 ];
 
-function TypeTable({ history: { rows = [], other, range } }: { history: History }) {
+function TypeTable({ history: { rows = [], other, range }, status }: { history: History; status: Status }) {
   const shown = [...found(rows, ({ type, queue }) => [type, queue]), ...(other ? [{ stats: other }] : [])];
   if (shown.length > 0) {
     return (
       <Table<StatsRow>
         label="Task types"
-        columns={columnsFor(shown)}
+        columns={columnsFor(shown, status)}
         rows={shown}
         id={({ queue = '', type = '' }) => `${queue} ${type}`}
       />
@@ -101,7 +119,7 @@ export function TaskTypes({ status, type }: { status: Status; type: string }) {
               <HistoryCharts history={history} />
             </Card>
             <Card title={`Last ${history.range}`} tools={!type && <Search label="Search task types" />}>
-              <TypeTable history={history} />
+              <TypeTable history={history} status={status} />
             </Card>
           </>
         )}

@@ -26,5 +26,10 @@ export const deadHeadline = (task: Task): string =>
 
 export const lastErrorOf = ({ lastError }: Task): string => stripAnsi(lastError?.message ?? lastError?.type ?? '');
 
+export function failingStepOf({ failingStep: { step = '', error } = {}, endTime }: Task): string {
+  const text = stripAnsi([error?.type, error?.message].filter(Boolean).join(': '));
+  return `${endTime ? 'Timed out while retrying' : 'Retrying'} step ${step}${text && `: ${text}`}`;
+}
+
 export const currentStepOf = ({ currentStep, previousStep }: Task): string | undefined =>
   currentStep ?? (previousStep && `after ${previousStep}`);

@@ -9,7 +9,7 @@ import { dependenciesOf, describeKind, describeProgress, isStartedFanOut, status
 
 interface Props {
   workflow: GetWorkflowResponse;
-  selected: Step;
+  selected: Step | undefined;
   /** The step that the user chose, which is scrolled into view when it changes. */
   pinned: string | undefined;
   onSelect: (step: Step) => void;
@@ -63,6 +63,7 @@ function revealSelection(view: HTMLElement): void {
 const StepSummary = ({ step }: { step: Step }) => (
   <>
     <b class="one-line">{step.name}</b>
+    <span class="unseen">{statusOf(step)}</span>
     {isStartedFanOut(step) ? (
       <>
         <small class="one-line">
@@ -84,7 +85,7 @@ export function Graph({ workflow, selected, pinned, onSelect }: Props) {
   const dependencies = useMemo(() => dependenciesOf(workflow), [workflow]);
   const { boxes, width, height } = useMemo(() => layOut(dependencies, viewWidth), [dependencies.join(';'), viewWidth]);
   const [focused, setFocused] = useState<number>();
-  const selectedIndex = steps.indexOf(selected);
+  const selectedIndex = selected ? steps.indexOf(selected) : -1;
   const isSelected = (box: Box) => box.kind === 'step' && box.steps[0] === selectedIndex;
   useLayoutEffect(() => {
     if (view.current) revealSelection(view.current);
@@ -103,9 +104,9 @@ export function Graph({ workflow, selected, pinned, onSelect }: Props) {
         data-status={status}
         data-symbol={statusStyles[status].symbol}
         title={label}
-        aria-label={label}
+        aria-label={box.kind === 'step' ? undefined : label}
         aria-pressed={index === selectedIndex}
-        tabIndex={index === (focused ?? selectedIndex) ? 0 : -1}
+        tabIndex={index === (focused ?? Math.max(selectedIndex, 0)) ? 0 : -1}
         onFocus={() => setFocused(index)}
         onBlur={() => setFocused(undefined)}
         onClick={() => onSelect(step)}

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { retryFromStep, signalStep } from '../actions/workflow';
-import type { Step, StepKind, Task } from '../gen/api';
+import type { Step, StepFailure, StepKind, Task } from '../gen/api';
 import { Failure } from '../pages/task_attempts';
 import { Actions, Badge, Card, Facts } from '../parts/bits';
 import { When } from '../parts/time';
@@ -50,8 +50,25 @@ function StepLinks({ names }: { names: string[] }) {
   );
 }
 
+export const FailedAttempt = ({ failure: { taskId, error } }: { failure: StepFailure }) => (
+  <>
+    <small>
+      Last failed attempt
+      {taskId && (
+        <>
+          , of task{' '}
+          <a class="id" href={taskHref(taskId)}>
+            {taskId}
+          </a>
+        </>
+      )}
+    </small>
+    {error && <Failure error={error} />}
+  </>
+);
+
 export function StepDetails({ task, steps, step }: { task: Task; steps: Step[]; step: Step }) {
-  const { name = '', kind = 'STEP_KIND_UNSPECIFIED', taskId, dependsOn = [] } = step;
+  const { name = '', kind = 'STEP_KIND_UNSPECIFIED', taskId, dependsOn = [], lastFailure } = step;
   const when = (time: string | undefined) => time && <When time={time} />;
   const links = (names: string[]) => names.length > 0 && <StepLinks key={name} names={names} />;
   const dependents = steps.filter((other) => other.dependsOn?.includes(name)).map((other) => other.name ?? '');
@@ -66,6 +83,7 @@ export function StepDetails({ task, steps, step }: { task: Task; steps: Step[]; 
           </p>
         )}
         {step.error && <Failure error={step.error} />}
+        {lastFailure?.error && !(kind === 'STEP_KIND_RUN' && step.error) && <FailedAttempt failure={lastFailure} />}
         <Facts
           rows={[
             ['State', <StepBadge step={step} />],

@@ -1,16 +1,26 @@
 // How the steps of a workflow are labeled and connected.
 import { enumWords } from '../api/values';
-import type { GetWorkflowResponse, Step, StepKind } from '../gen/api';
+import type { GetWorkflowResponse, Step, StepKind, Task } from '../gen/api';
 import type { Tone } from '../parts/bits';
 import { count } from '../text/format';
 
 /** In the order in which they deserve attention. */
-export const stepStatuses = ['failed', 'running', 'waiting', 'cancelled', 'pending', 'completed', 'skipped'] as const;
+export const stepStatuses = [
+  'failed',
+  'retrying',
+  'running',
+  'waiting',
+  'cancelled',
+  'pending',
+  'completed',
+  'skipped',
+] as const;
 export type StepStatus = (typeof stepStatuses)[number];
 
 /** The symbol tells the statuses apart without color. */
 export const statusStyles: Record<StepStatus, { tone: Tone; symbol: string }> = {
   failed: { tone: 'bad', symbol: '✕' },
+  retrying: { tone: 'warn', symbol: '↻' },
   running: { tone: 'busy', symbol: '●' },
   waiting: { tone: 'busy', symbol: '◔' },
   cancelled: { tone: 'plain', symbol: '⊘' },
@@ -52,6 +62,7 @@ export function casesOf(select: Step, steps: Step[]): Step[] {
 
 export function statusOf(step: Step): StepStatus {
   const { state = 'STEP_STATE_PENDING', kind = 'STEP_KIND_UNSPECIFIED' } = step;
+  if (step.retrying) return 'retrying';
   const passive = passiveKinds.includes(kind) || awaitsRetry(step);
   return state === 'STEP_STATE_RUNNING' && passive ? 'waiting' : (enumWords(state, 'STEP_STATE') as StepStatus);
 }
@@ -63,14 +74,28 @@ export const isGrowing = ({ state, sealed }: Step): boolean => state === 'STEP_S
 
 export const describeProgress = (step: Step): string =>
   `${count(step.completed)} of ${count(step.children)}${isGrowing(step) ? '+' : ''} completed` +
-  (step.failed ? `, ${count(step.failed)} failed` : '');
+  (step.failed ? `, ${count(step.failed)} failed` : '') +
+  (step.retrying ? `, ${count(step.retrying)} retrying` : '');
 
 /** The step to show until the user selects one. A failure that the workflow tolerates does not take precedence. */
-export function defaultStep({ steps = [], graph }: GetWorkflowResponse, dead: boolean): Step | undefined {
+export function defaultStep({ steps = [], graph }: GetWorkflowResponse, task: Task): Step | undefined {
   const failures = steps.filter((step) => step.state === 'STEP_STATE_FAILED' && !step.allowFailure);
+  const dead = task.state === 'TASK_STATE_DEAD';
   // A handler that is not dead has caught its failures.
-  const failure = graph ? failures[0] : dead ? failures.at(-1) : undefined;
-  return failure ?? steps.find(({ state }) => state === 'STEP_STATE_RUNNING') ?? steps[0];
+  const failure = graph
+    ? failures[0]
+    : dead
+      ? (failures.findLast(({ handled }) => !handled) ?? failures.at(-1))
+      : undefined;
+  const named = (name: string | undefined) => steps.find((step) => step.name === name);
+  const inState = (state: Step['state']) => steps.find((step) => step.state === state);
+  if (dead || task.stop) {
+    // The details offer a retry from the step, so a completed one is shown only if the user selects it.
+    const blamed = named(task.failingStep?.step ?? task.stop?.step);
+    const unfinished = blamed?.state === 'STEP_STATE_COMPLETED' ? undefined : blamed;
+    return unfinished ?? failure ?? inState('STEP_STATE_CANCELLED') ?? inState('STEP_STATE_RUNNING');
+  }
+  return failure ?? named(task.failingStep?.step) ?? inState('STEP_STATE_RUNNING') ?? steps[0];
 }
 
 /** A handler declares no dependencies, so each step follows those that had just ended when it started. */

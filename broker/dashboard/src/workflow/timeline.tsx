@@ -31,7 +31,13 @@ function columnsFor(steps: Step[], now: number): Column<Step>[] {
       ),
     },
     { title: 'State', cell: (step) => <StepBadge step={step} /> },
-    { title: 'Result', cell: ({ value, error }) => (value ?? error) && <ValuePreview {...{ value, error }} /> },
+    {
+      title: 'Result',
+      cell({ value, error: ownError, lastFailure }) {
+        const error = lastFailure?.error ?? ownError;
+        return (value ?? error) && <ValuePreview {...{ value, error }} />;
+      },
+    },
     { title: 'Start', kind: 'number', cell: (step) => step.startTime && `+${span((startOf(step) - origin) / 1000)}` },
     {
       title: 'Duration',

@@ -30,12 +30,12 @@ export function WorkflowView({ task, workflow }: { task: Task; workflow: GetWork
   const { steps = [], unreadSignals: signals = [] } = workflow;
   const { taskId = '' } = task;
   const { step: pinned } = route.value.params;
-  const step = steps.find(({ name }) => name === pinned) ?? defaultStep(workflow, task.state === 'TASK_STATE_DEAD');
+  const step = steps.find(({ name }) => name === pinned) ?? defaultStep(workflow, task);
   return (
     <div class="stack workflow">
-      {step ? (
+      {steps.length > 0 ? (
         <>
-          {pinned && pinned !== step.name && <Note tone="warn">This workflow has no step named "{pinned}".</Note>}
+          {pinned && pinned !== step?.name && <Note tone="warn">This workflow has no step named "{pinned}".</Note>}
           <div class="columns uneven">
             <Card title="Graph" tools={<Legend workflow={workflow} />}>
               <Graph
@@ -48,8 +48,15 @@ export function WorkflowView({ task, workflow }: { task: Task; workflow: GetWork
               )}
             </Card>
             <div class="stack">
-              <StepDetails {...{ task, steps, step }} />
-              {step.value && (
+              {step ? (
+                <StepDetails {...{ task, steps, step }} />
+              ) : (
+                <Note tone="plain">
+                  No step has failed. Retry workflow continues after the completed steps. Select a step to see its
+                  details.
+                </Note>
+              )}
+              {step?.value && (
                 <ValueCard
                   key={[step.name, step.endTime].join()}
                   title={step.kind === 'STEP_KIND_SIGNAL' ? 'Signal value' : 'Step result'}
@@ -61,7 +68,7 @@ export function WorkflowView({ task, workflow }: { task: Task; workflow: GetWork
               )}
             </div>
           </div>
-          {step.kind === 'STEP_KIND_MAP' && !!step.children && <Children task={task} step={step} />}
+          {step?.kind === 'STEP_KIND_MAP' && !!step.children && <Children task={task} step={step} />}
           <Timeline steps={steps} />
         </>
       ) : (

@@ -16,7 +16,7 @@ const once = (type: string): TaskSpec => ({ type, retryPolicy: { maxAttempts: 1 
 const approval = graph([{ name: 'approve', signal: 'approved' }]);
 const expired = graph([{ name: 'approve', signal: 'approved', timeout: '0.001s' }]);
 
-const node = (tab: Tab, label: string) => tab.region('Graph').locator(`button[aria-label^=${JSON.stringify(label)}]`);
+const node = (tab: Tab, label: string) => tab.region('Graph').locator(`button[title^=${JSON.stringify(label)}]`);
 const waitsFor = (tab: Tab, text: string | RegExp) => tab.see(text, tab.region('What this workflow is waiting for'));
 const actionsOf = (tab: Tab) => tab.page.locator('main .buttons > button[title]').allTextContents();
 const stepsOf = async (broker: Broker, taskId: string) =>
@@ -63,7 +63,7 @@ test('a graph is followed live, signalled and completed behind a proxy prefix', 
   });
   await node(tab, 'load: completed, 3 of 3').waitFor();
   await waitsFor(tab, 'approved');
-  assert.equal(await tab.page.locator(':focus').getAttribute('aria-label'), 'approve: waiting, signal: approved');
+  assert.equal(await tab.page.locator(':focus').getAttribute('title'), 'approve: waiting, signal: approved');
   assert.equal(await tab.region('Graph').locator('[tabindex="0"]').count(), 1);
   assert.doesNotMatch(await tab.page.getByRole('main').innerText(), /6536-/);
   await checkView(tab, 'graph');
