@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/admin/convert_queue.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/tasks/header_update.h"
@@ -53,7 +54,7 @@ bool IsNestedTaskPath(std::string_view path) {
 class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
  public:
   TaskUpdater(Api& api, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call)
-      : context_(api.context), request_(request), response_(*response), call_(call) {}
+      : api_(api), context_(api.context), request_(request), response_(*response), call_(call) {}
 
   absl::Status Start() {
     ASSIGN_OR_RETURN(task_, CheckTaskId(FieldPath("task_id"), request_.task_id()));
@@ -107,13 +108,32 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
                                             task.revision(), request_.revision()));
     }
     if (task.spec().has_workflow() || task.spec().has_parent()) RETURN_IF_ERROR(CheckWorkflowChange(task.spec()));
+    const bool moves = Changes("queue") && request_.spec().queue() != task.spec().queue();
     ASSIGN_OR_RETURN(Sized<UpdateTaskCommand> sized, ToCommand(request_, fields_, std::move(*task.mutable_spec()),
                                                                context_.limits, context_.WallNow()));
     sized.command.task = task_;
     sized.command.revision = task.revision();
+    moves&& call_.caller().dashboard ? PostIfQueueExists(std::move(sized)) : Post(std::move(sized));
+    return absl::OkStatus();
+  }
+
+  // A program's move creates the queue, as its enqueue does. A name typed into the dashboard is more likely misspelled,
+  // which would strand the task without workers.
+  void PostIfQueueExists(Sized<UpdateTaskCommand> sized) {
+    v1::GetQueueRequest target;
+    target.set_name(request_.spec().queue());
+    AskCore(api_, call_, target, [self = shared_from_this(), sized = std::move(sized)](const Reply& reply) {
+      if (reply.status.ok()) return self->Post(sized);
+      if (!absl::IsNotFound(reply.status)) return self->call_.End(reply.status);
+      self->call_.End(absl::FailedPreconditionError(
+          fmt::format("queue {0} does not exist; correct the name, or run `penstock queue create {0}` first",
+                      self->request_.spec().queue())));
+    });
+  }
+
+  void Post(Sized<UpdateTaskCommand> sized) {
     Ask(context_.door, context_.tickets, std::move(sized.command), sized.bytes,
         [self = shared_from_this()](const Reply& reply) { self->OnReply(reply); });
-    return absl::OkStatus();
   }
 
   bool Changes(std::string_view field) const { return std::count(fields_.begin(), fields_.end(), field) > 0; }
@@ -143,6 +163,7 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
     call_.End(absl::OkStatus());
   }
 
+  Api& api_;
   ApiContext& context_;
   const v1::UpdateTaskRequest& request_;
   v1::UpdateTaskResponse& response_;

@@ -95,13 +95,23 @@ test('what one may not do or read is hidden', async (t) => {
     await tab.see(text);
     assert.deepEqual(await actionsOf(tab), actions, address);
   };
-  await offers('queues/mail-eu', 'Max attempts', ['Pause', 'Drain', 'Invalidate cache']);
+  await offers('queues/mail-eu', 'Max attempts', ['Pause', 'Drain']);
   await offers('queues/news', 'Max attempts', []);
   await offers('queues/salaries', 'Queue not found', []);
   await offers('tasks?queue=mail-eu', mail!, ['Retry all', 'Cancel all']);
   await offers(`tasks/${mail}`, 'private words', ['Edit', 'Cancel task', 'Delete']);
   await offers(`tasks/${news}`, 'requires the read-payloads permission', []);
   await offers('backups', 'Not allowed', []);
+  for (const page of ['dead', 'types', 'tasks'])
+    await offers(`${page}?queue=salaries`, 'You need the read permission for queue salaries', []);
+
+  await tab.open(`tasks/${mail}`);
+  await tab.button('Edit').click();
+  await tab.see('Editing the payload requires the enqueue permission', tab.dialog);
+  assert.equal(await tab.dialog.getByLabel(/^(Payload|Queue)/).count(), 0);
+
+  await broker.worker('shared', ['mail-eu', 'salaries'], { other: 'true' });
+  await offers('workers', 'shared', []);
 });
 
 test('a queue administrator manages throttles, and edits a schedule without seeing or losing its payload', async (t) => {
@@ -136,6 +146,20 @@ test('a queue administrator manages throttles, and edits a schedule without seei
   await tab.button('Delete selected').click();
   await tab.see('1 task will be deleted');
   await tab.see('1 other selected task cannot be deleted');
+});
+
+test('a misspelled queue in the task editor creates no queue', async (t) => {
+  const broker = await startBroker(t);
+  const id = (await broker.paste('penstock enqueue mail t --start-within 1ms')).trim();
+  await broker.has('mail', { dead: 1 });
+  const tab = await openTab(t, broker.url);
+  await tab.open(`tasks/${id}`);
+  await tab.button('Edit and retry').click();
+  await tab.fill({ Queue: 'mial' });
+  await tab.button('Save and retry', tab.dialog).click();
+  await tab.see(/ueue mial does not exist/, tab.dialog);
+  assert.equal((await broker.paste('penstock queue list -o name')).trim(), 'mail');
+  await broker.has('mail', { dead: 1 });
 });
 
 test('a read-only port says so and offers no change', async (t) => {
@@ -177,14 +201,14 @@ test('a first afternoon: find why mail is late, mend it, redrive what died, see 
 
   await tab.open('');
   await tab.signIn(token);
-  await tab.see('The type mail.send is paused', tab.region('Health'));
-  await tab.link('mail', tab.region('Health')).click();
+  await tab.see(/mail\.send.*paused/, tab.region('Health'));
+  await tab.link('Queue mail', tab.region('Health')).first().click();
   await tab.see('paused', tab.region('Why tasks are waiting'));
-  await tab.button('Resume').click();
+  await tab.button('Resume', tab.region('Pauses')).click();
   await tab.see('20 waiting tasks', tab.dialog);
   await tab.confirm();
 
-  await tab.link('View dead tasks').click();
+  await tab.link(/^7 dead/).click();
   await tab.button('Redrive', tab.row('connection refused for …')).click();
   await tab.see('7 tasks will be retried', tab.dialog);
   await tab.confirm();

@@ -5,8 +5,16 @@ import { command } from '../text/command';
 import { some } from '../text/format';
 import type { Action } from './action';
 
-export const drainWorker = ({ workerId, name = '', queues = [], running = 0, draining, pull }: Worker): Action => ({
-  offered: !draining && !pull && queues.every((queue) => mayChange('operate', queue)),
+export const drainWorker = ({
+  workerId,
+  name = '',
+  queues = [],
+  running = 0,
+  draining,
+  pull,
+  withheld,
+}: Worker): Action => ({
+  offered: !draining && !pull && !withheld && queues.every((queue) => mayChange('operate', queue)),
   verb: 'Drain',
   title: `Drain ${name}`,
   text: 'The worker stops accepting tasks, finishes its running tasks and exits. It cannot be restarted from the dashboard.',

@@ -4,7 +4,7 @@ import { Empty, Heading, Note } from '../parts/bits';
 import { Loading } from '../parts/loading';
 import { Ago } from '../parts/time';
 import { route } from '../state/route';
-import { maySomewhere, session } from '../state/session';
+import { may, maySomewhere, session } from '../state/session';
 import { status } from '../state/status';
 import { useStore } from '../state/store';
 import { sentence } from '../text/format';
@@ -28,7 +28,7 @@ function Stale() {
 }
 
 function Page() {
-  const { page: path, name } = route.value;
+  const { page: path, name, params } = route.value;
   const [fault] = useErrorBoundary() as [unknown, unknown];
   const page = pageAt(path);
   const refusal = (title: string, text: string) => (
@@ -43,6 +43,9 @@ function Page() {
   if (!page) return refusal('Page not found', 'Choose a page from the menu.');
   if (!maySomewhere('read')) return refusal('No access', 'You need the read permission on at least one queue.');
   if (page.offered?.() === false) return refusal('Not allowed', 'You do not have permission to view this page.');
+  // The audit log also takes patterns, and the broker checks its filter.
+  if (params.queue && path !== 'audit' && !may('read', params.queue))
+    return refusal('Not allowed', `You need the read permission for queue ${params.queue}.`);
   return <Loading of={status.value}>{(data) => page.draw(data, name)}</Loading>;
 }
 
