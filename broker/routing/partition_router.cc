@@ -6,6 +6,7 @@
 
 #include "broker/api/access/claims.h"
 #include "broker/api/access/guard.h"
+#include "broker/api/access/withhold_cluster.h"
 #include "broker/api/out_stream.h"
 #include "broker/api/outbound/memory.h"
 #include "broker/api/own_call.h"
@@ -272,7 +273,13 @@ void PartitionRouter::Gather(const Method& method, const Message& request, Messa
       api(partition).cluster->Do(own,
                                  [&](const auto& view) { answers[partition].own_view = view.value_or(v1::Cluster()); });
     }
-    call.End(rule.merge(request, answers, front().context.limits, response));
+    const absl::Status status = rule.merge(request, answers, front().context.limits, response);
+    const Caller caller = call.caller();
+    if (!status.ok() || !rule.partial || caller.vouched) return call.End(status);
+    // The merge adds this broker's own views and the patterns of all partitions, which no guard has filtered.
+    const auto pass = front().gate.Admit(caller.credentials, WallNow());
+    if (pass.ok()) WithholdCluster(pass->get(), response);
+    call.End(pass.status());
   };
   RunInAll(method, request, call.caller(), rule.partial ? std::min(call.Patience(), kStatusPatience) : call.Patience(),
            /*here=*/rule.is_local != nullptr && rule.is_local(request), merge);

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/time/time.h"
+#include "broker/api/access/withhold_cluster.h"
 #include "common/mutex.h"
 
 namespace penstock::broker {
@@ -15,7 +16,7 @@ namespace penstock::broker {
 // Counts and logs the calls that access control rejects. Callers cannot make it grow or log without bound. Any thread.
 class AccessRefusals {
  public:
-  static constexpr std::string_view kNoticePrefix = "access was denied";
+  static constexpr std::string_view kNoticePrefix = kDeniedCallsPhrase;
 
   struct Key {
     std::string principal;  // empty: unknown

@@ -6,6 +6,7 @@
 #include <map>
 #include <vector>
 
+#include "broker/api/access/withhold_cluster.h"
 #include "common/access/access_file.h"
 #include "common/clock.h"
 #include "common/grpc/certificates.h"
@@ -109,7 +110,7 @@ std::vector<std::string> AccessWatch::Notices() const {
   if (std::string rejected = refusals_.Notice(ElapsedNow()); !rejected.empty()) notices.push_back(std::move(rejected));
   for (const auto& [issuer, fetched] : verifier_.FetchResults()) {
     if (fetched.ok()) continue;
-    notices.push_back(fmt::format("cannot fetch the keys of issuer '{}': {}", issuer, ToStd(fetched.message())));
+    notices.push_back(fmt::format("{} '{}': {}", kIssuerKeysPhrase, issuer, ToStd(fetched.message())));
   }
   return notices;
 }

@@ -256,6 +256,13 @@ class Running(PartitionCase):
         self.assertEqual(self.names("queue", "list", at=neither), ["mail.a"])
         self.assertEqual(self.status(neither)["queue_count"], 1)
         self.refused(4, "ann lacks", "task", "cancel", secret, at=neither)
+        # Ann sees neither denied calls nor patterns that cover other queues.
+        become("root")
+        until(lambda: "access was denied" in json.dumps(self.json("cluster", "status", at=neither)))
+        self.assertIn("mail.*", json.dumps(self.status(neither)))
+        become("ann")
+        for seen in (self.status(neither), self.json("cluster", "status", at=neither)):
+            self.assertNotRegex(json.dumps(seen), r"denied|mail\.\*")
         become("")
         self.refused(4, "token", "queue", "list", at=neither)
         # The port for brokers does not serve a client, whoever that is.

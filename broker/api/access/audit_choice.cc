@@ -28,6 +28,9 @@ absl::StatusOr<AuditChoice> AuditChoice::Make(const v1::AuditFilter& filter, std
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "who"), filter.who(), 0, kAuditFilterBytes));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "queue"), filter.queue(), 0, kAuditFilterBytes));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "text"), filter.text(), 0, kAuditFilterBytes));
+  // An empty list would claim that nothing happened in the queue.
+  if (pass != nullptr && !filter.queue().empty() && !filter.queue().contains('*'))
+    RETURN_IF_ERROR(pass->grant.Check(Right::kOperate, filter.queue()));
   AuditChoice choice;
   if (filter.has_start_time()) {
     ASSIGN_OR_RETURN(choice.start_, CheckTime(FieldPath(at, "start_time"), filter.start_time()));

@@ -69,7 +69,12 @@ v1::AuditEntry MakeAuditEntry(std::string_view method, std::string_view who, con
   entry.set_method(std::string(method.substr(method.rfind('.') + 1)));
   for (const std::string& queue : queues) {
     const bool known = std::count(entry.queues().begin(), entry.queues().end(), queue) > 0;
-    if (known || queue == kAllQueues || entry.queues().size() >= int{kAuditQueuesMax}) continue;
+    if (known || queue == kAllQueues) continue;
+    if (entry.queues().size() >= int{kAuditQueuesMax}) {
+      // The request may name queues of other teams that the list has no room for.
+      *entry.mutable_queues()->rbegin() = std::string(kAllQueues);
+      break;
+    }
     entry.add_queues(std::string(CutEnd(queue, kAuditNameBytes)));
   }
   const std::unique_ptr<google::protobuf::Message> shown(request.New());

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
+#include "broker/api/access/audit_changes.h"
 #include "broker/api/access/audit_options.h"
 #include "broker/api/access/gate.h"
 #include "broker/api/access/hourly_counts.h"
@@ -47,6 +48,7 @@ class AuditLog {
   int TakeCooldownAllowance(const std::string& queue);
   // For the allowances of producer_audit.h.
   HourlyCounts& change_counts() { return change_counts_; }
+  OpenUpdates& open_updates() { return open_updates_; }
   // Deletes what is too old or too much. Once a second, from a thread that may wait for the disk.
   void Expire();
 
@@ -79,6 +81,7 @@ class AuditLog {
   Time next_expiry_ = 0;
   std::atomic<bool> crowded_ = false;
   HourlyCounts change_counts_;
+  OpenUpdates open_updates_;
 
   mutable Mutex mu_;
   std::vector<Waiting> waiting_ ABSL_GUARDED_BY(mu_);

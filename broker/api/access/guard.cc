@@ -5,10 +5,12 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/access/audit_changes.h"
 #include "broker/api/access/claims.h"
 #include "broker/api/access/producer_check.h"
 #include "broker/api/access/team_names.h"
 #include "broker/api/access/withhold.h"
+#include "broker/api/access/withhold_cluster.h"
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/lookup/task_key.h"
 #include "broker/api/outbound/budgeted_call.h"
@@ -118,8 +120,9 @@ struct Admission {
     std::vector<std::string> queues = of_subject;
     queues.insert(queues.end(), claim.queues.begin(), claim.queues.end());
     if (claim.enqueues_into) queues.push_back(*claim.enqueues_into);
-    StoreAuditEntry(api, MakeAuditEntry(method.name, who(), caller, queues, request, response, status),
-                    std::move(done));
+    v1::AuditEntry entry = MakeAuditEntry(method.name, who(), caller, queues, request, response, status);
+    if (!changes.empty()) entry.set_result(changes);
+    StoreAuditEntry(api, std::move(entry), std::move(done));
   }
 
   const Method& method;
@@ -129,6 +132,7 @@ struct Admission {
   Claim claim;
   std::shared_ptr<const Message> resolved;  // replaces a request that names its task by a unique key
   std::vector<std::string> of_subject;
+  std::string changes;       // of a successful update, for its audit entry
   bool as_producer = false;  // only Claim::or_producer can allow the call
 };
 
@@ -141,7 +145,7 @@ class GuardedCall final : public Call {
   void Start() {
     admission_.Check(*request_, [this](const absl::Status& status) {
       if (admission_.resolved != nullptr) request_ = admission_.resolved.get();
-      status.ok() ? RunMethod() : End(status);
+      status.ok() ? ReadOldValuesAndRun() : End(status);
     });
   }
 
@@ -160,8 +164,14 @@ class GuardedCall final : public Call {
       return admission_.CheckProducer(queue.empty() ? admission_.queue() : queue,
                                       [this](const absl::Status& allowed) { Respond(allowed); });
     }
+    if (status.ok() && before_update_ != nullptr) {
+      admission_.changes = *update_overlaps_ ? "old values unknown, because of a concurrent update"
+                                             : DescribeChanges(*request_, *before_update_, response_);
+    }
+    update_overlaps_.reset();
     const Pass* const pass = admission_.pass.get();
     if (status.ok() && pass != nullptr) {
+      WithholdCluster(pass, &response_);
       if (!pass->grant.Allows(Right::kRead, kAllQueues)) {
         if (const auto filter = admission_.method.scope.filter) filter(pass->grant, &response_);
         if (TurnPage()) return RunMethod();
@@ -179,6 +189,16 @@ class GuardedCall final : public Call {
     admission_.Audit(*request_, status.ok() ? &response_ : nullptr, status, [this, status] {
       const std::unique_ptr<GuardedCall> self(this);
       call_.End(status);
+    });
+  }
+
+  void ReadOldValuesAndRun() {
+    const std::unique_ptr<Message> read = admission_.audited() ? ReadRequestFor(*request_) : nullptr;
+    if (read == nullptr) return RunMethod();
+    update_overlaps_ = admission_.api.audit.open_updates().Begin(*read);
+    CallWithin(admission_.api, *read, absl::ZeroDuration(), [this](const absl::Status&, const auto& before) {
+      before_update_ = before;  // after a failed read, the update creates the resource or reports the error itself
+      RunMethod();
     });
   }
 
@@ -220,6 +240,8 @@ class GuardedCall final : public Call {
   Admission admission_;
   const Message* request_;
   std::unique_ptr<Message> next_request_;
+  std::shared_ptr<const Message> before_update_;
+  std::shared_ptr<const std::atomic<bool>> update_overlaps_;
   Message& response_;
   Call& call_;
 };

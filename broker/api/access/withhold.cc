@@ -129,16 +129,4 @@ void WithholdAllPayloads(Message* message) {
   WithholdPayloadsUnless([](const std::string&) { return false; }, message);
 }
 
-void WithholdWorkers(const Grant& grant, google::protobuf::RepeatedPtrField<v1::Worker>* workers) {
-  KeepItems(workers, [&](v1::Worker& worker) {
-    const int all = worker.queues_size();
-    KeepItems(worker.mutable_queues(), [&](const std::string& queue) { return grant.Allows(Right::kRead, queue); });
-    if (worker.queues_size() < all) {
-      worker.clear_types();
-      worker.clear_stuck_task_ids();
-    }
-    return !worker.queues().empty();
-  });
-}
-
 }  // namespace penstock::broker

@@ -29,9 +29,6 @@ void KeepItems(Items* items, Keep keep) {
   items->erase(std::remove_if(items->begin(), items->end(), [&](auto& item) { return !keep(item); }), items->end());
 }
 
-// Who may read some of a worker's queues sees those. Its types and stuck tasks may be of the others.
-void WithholdWorkers(const Grant& grant, google::protobuf::RepeatedPtrField<v1::Worker>* workers);
-
 }  // namespace penstock::broker
 
 #endif  // PENSTOCK_BROKER_API_ACCESS_WITHHOLD_H_

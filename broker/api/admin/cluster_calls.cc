@@ -143,6 +143,7 @@ absl::Status CheckClusterRequest(const v1::CheckPartitionsRequest& request) {
 
 std::vector<Method> ClusterMethods() {
   return {
+      // The guard and the router apply WithholdCluster.
       OfCluster<v1::GetClusterRequest, v1::GetClusterResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
                                                                route::StatusFanOut<MergeCluster, WantsOwnView>()),
       OfCluster<v1::BeginClusterRequest, v1::BeginClusterResponse>(kChanges, Right::kAdminister, scope::Broker(),

@@ -6,8 +6,8 @@
 
 #include "broker/api/admin/convert_queue_settings.h"
 #include "broker/api/fields.h"
+#include "broker/api/findings/queues.h"
 #include "broker/api/tasks/convert.h"
-#include "broker/api/warnings/convert.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -170,7 +170,7 @@ void ToProto(const QueueView& queue, const Rates& rates, Time now, v1::Queue* ou
   out->set_paused(queue.paused);
   for (const PauseView& pause : queue.pauses) ToProto(pause, out->add_pauses());
   out->set_draining(queue.draining);
-  ShowWarnings(queue, now, out);
+  findings::ShowQueueFindings(queue, now, out);
   SetTimestamp(queue.create_time, out->mutable_create_time());
   v1::QueueStats* stats = out->mutable_stats();
   AddToTotals(queue, now, stats);

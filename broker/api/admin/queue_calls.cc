@@ -2,8 +2,10 @@
 
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/numbers.h"
+#include "broker/api/access/shared_workers.h"
 #include "broker/api/access/team_names.h"
 #include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_queue.h"
@@ -12,7 +14,6 @@
 #include "broker/api/fields.h"
 #include "broker/api/groups/backlog.h"
 #include "broker/api/page_token.h"
-#include "broker/api/warnings/convert.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -44,12 +45,23 @@ void ShowQueues(const Api& api, const StatusReply& part, v1::ListQueuesResponse*
   if (part.more_queues || shown < part.queues.size()) response->set_next_page_token(part.queues[shown - 1].name);
 }
 
-void ShowWorkers(const Api&, const StatusReply& part, v1::ListWorkersResponse* response) {
-  const size_t shown = FillPage(part.workers, response->mutable_workers(),
-                                [](const WorkerView& worker, v1::Worker* out) { ToProto(worker, out); });
-  if (!part.more_workers && shown == part.workers.size()) return;
-  const uint64_t last = part.workers[shown - 1].number.value();
-  response->set_next_page_token(PageToken{.phase = kWorkersPage, .place = {last}}.ToString());
+void ShowWorkers(const StatusReply& part, const Pass* pass, v1::ListWorkersResponse* response) {
+  std::vector<const WorkerView*> workers;
+  for (const WorkerView& worker : part.workers) {
+    if (MayReadWorker(worker, pass)) workers.push_back(&worker);
+  }
+  const size_t shown = FillPage(workers, response->mutable_workers(),
+                                [pass](const WorkerView* worker, v1::Worker* out) { ShowWorker(*worker, pass, out); });
+  if (!part.more_workers && shown == workers.size()) return;
+  const WorkerView& last = shown == workers.size() ? part.workers.back() : *workers[shown - 1];
+  response->set_next_page_token(PageToken{.phase = kWorkersPage, .place = {last.number.value()}}.ToString());
+}
+
+void ListWorkers(Api& api, const v1::ListWorkersRequest& request, v1::ListWorkersResponse* response, Call& call) {
+  AskThen<StatusReply>(api, call, request, [response, &call](const StatusReply& part) {
+    ShowWorkers(part, call.pass().get(), response);
+    call.End(absl::OkStatus());
+  });
 }
 
 template <class Response>
@@ -143,10 +155,6 @@ void ClaimDrainWorker(const v1::DrainWorkerRequest& request, Claim* claim) {
   claim->subject = {&kWorkerResource, request.worker()};
 }
 
-void FilterWorkers(const Grant& grant, v1::ListWorkersResponse* response) {
-  WithholdWorkers(grant, response->mutable_workers());
-}
-
 std::string WorkerPageToken(const v1::Worker& worker) {
   uint64_t number = 0;
   if (!absl::SimpleAtoi(worker.worker_id().substr(1), &number)) return "";
@@ -179,8 +187,7 @@ std::vector<Method> QueueMethods() {
           kChanges, Right::kAdminister, scope::Of<kClaimQueueName>(), route::ByQueue(),
           [](auto&, auto& reply, auto* out) { out->set_purged(reply.purged); }),
       Unary(kChanges, Right::kAdminister, scope::Of<kClaimQueueName>(), route::ByQueue(), erasure::DeleteQueue),
-      Shared(ByCore<v1::ListWorkersRequest, v1::ListWorkersResponse, StatusReply>(
-          kAsks, Right::kRead, scope::AnyQueue<FilterWorkers>(), route::FanOut<MergeWorkers>(), ShowWorkers)),
+      Unary(kAsks, Right::kRead, scope::AnyQueueFilteredByHandler(), route::FanOut<MergeWorkers>(), ListWorkers),
       WithWorkerName(ByCore<v1::DrainWorkerRequest, v1::DrainWorkerResponse>(
           kChanges, Right::kOperate, scope::Of<ClaimDrainWorker>(), route::FanOut<MergeEmpty>())),
       ByCore<v1::RedriveDeadTasksRequest, v1::RedriveDeadTasksResponse, DeadTasksReply>(
@@ -189,8 +196,6 @@ std::vector<Method> QueueMethods() {
           kChanges, Right::kAdminister, scope::Queue(), route::ByQueue(), ShowDeadTasks),
       Shared(Unary<v1::ListKeysRequest, v1::ListKeysResponse>(kAsks, Right::kRead, scope::Queue(), route::ByQueue(),
                                                               ListKeys)),
-      ByCore<v1::DismissWarningRequest, v1::DismissWarningResponse, QueueReply>(
-          kChanges, Right::kOperate, scope::Queue(), route::ByQueue(), ShowQueue),
       ByCore<v1::ReleaseKeyRequest, v1::ReleaseKeyResponse>(kChanges, Right::kOperate, scope::Queue(),
                                                             route::ByQueue()),
   };

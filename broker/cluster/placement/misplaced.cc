@@ -10,6 +10,7 @@ std::vector<std::string> FindMisplacedQueues(const StoreReader& store, const Pla
   constexpr size_t kShownMax = 10;
   std::vector<std::string> problems;
   if (!placement.divided()) return problems;
+  // kMisplacedPhrase (broker/api/access/withhold_cluster.h) in both messages hides them from other teams.
   const absl::Status status = references::VisitQueues(store, partition, [&](const references::Reference& reference) {
     const uint8_t owner = placement.Of(reference.queue);
     if (owner == partition || problems.size() == kShownMax) return absl::OkStatus();

@@ -80,6 +80,18 @@ void AddStuckHandler(const stuck::Hold* hold, std::vector<WaitReason>* reasons) 
   reasons->push_back(StuckHandlerReason(*hold));
 }
 
+// The reader of this queue may not be allowed to see a task of another. The API withholds the IDs of a throttle's
+// tasks, but cannot remove them from text.
+void AddStuckHandlerOfThrottle(const stuck::Hold* hold, QueueId queue, const std::string& throttle,
+                               std::vector<WaitReason>* reasons) {
+  if (hold == nullptr || hold->place.queue == queue) return AddStuckHandler(hold, reasons);
+  std::string text = fmt::format(
+      "a handler of another queue is stuck on worker w{} and occupies a slot of throttle {}; wait for it to return, or "
+      "restart that worker",
+      hold->session.value(), throttle);
+  reasons->push_back({Code::kStuckHandler, std::move(text), {hold->task}, throttle, 0});
+}
+
 void AddObstacle(const Lifecycle::Obstacle& obstacle, std::vector<WaitReason>* reasons) {
   if (obstacle.hold != nullptr) return AddStuckHandler(obstacle.hold, reasons);
   std::string text = fmt::format("it runs after task {}, which holds its unique key", obstacle.task.ToString());
@@ -504,7 +516,7 @@ void Explainer::AddMeters(const Lifecycle::StoredTask& task, const Lane& lane, s
       reason.tasks.resize(std::min(reason.tasks.size(), kTasksShown));
     } else if (closed.state == MeterState::kFull) {
       reason.tasks = meters.RunningOf(closed.key, kTasksShown);
-      AddStuckHandler(meters.FindStuck(closed.key), reasons);
+      AddStuckHandlerOfThrottle(meters.FindStuck(closed.key), lane.key.queue, reason.throttle, reasons);
     }
     reasons->push_back(std::move(reason));
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/container/btree_map.h"
 #include "broker/core/answers/estimator.h"
 #include "broker/core/state/state_codec.h"
 
@@ -293,10 +294,40 @@ WorkerView Queries::ViewOf(SessionNumber number, const Session& session) const {
     if (lease.started) view.oldest_run = std::max(view.oldest_run, context_.now.wall - lease.start_time);
     if (session.pull) break;
   }
+  if (session.queues.size() > 1) view.loads = LoadsOf(session);
   return view;
 }
 
-void Queries::Answer(const StatusCommand& command, uint64_t epoch, cursors::SourceTable& sources) {
+std::vector<WorkerLoad> Queries::LoadsOf(const Session& session) const {
+  CoreState& state = context_.state;
+  absl::btree_map<QueueId, WorkerLoad> by_queue;
+  for (uint32_t index = state.LeasesOf(session.number).first; index != kNoLease; index = state.LeaseAt(index).next) {
+    const Lease& lease = state.LeaseAt(index);
+    WorkerLoad& load = by_queue[lease.queue];
+    ++load.running;
+    if (!lease.started) continue;
+    ++load.started;
+    load.oldest_run = std::max(load.oldest_run, context_.now.wall - lease.start_time);
+  }
+  for (const TaskId task : session.stuck_tasks) {
+    if (const stuck::Hold* hold = lifecycle_.stuck_table().Find(task)) {
+      by_queue[hold->place.queue].stuck_tasks.push_back(task);
+    } else if (const Lease* lease = state.FindLease(task)) {
+      by_queue[lease->queue].stuck_tasks.push_back(task);
+    }
+  }
+  std::vector<WorkerLoad> loads;
+  for (auto& [id, load] : by_queue) {
+    const QueueState* queue = state.FindQueue(id);
+    if (queue == nullptr) continue;
+    load.queue = queue->name;
+    loads.push_back(std::move(load));
+  }
+  return loads;
+}
+
+void Queries::Answer(const StatusCommand& command, uint64_t epoch, cursors::SourceTable& sources,
+                     const Schedules& schedules) {
   StatusReply reply;
   dispatcher_.Prepare();
   uint64_t looked_at = 0;
@@ -330,6 +361,7 @@ void Queries::Answer(const StatusCommand& command, uint64_t epoch, cursors::Sour
     reply.cooled_waiting = meters.CooledWaiting();
     reply.sources = sources.Summarize();
     reply.quotas = context_.quotas.Views();
+    reply.schedules = schedules.Troubled();
   }
   context_.ReplyTo(command.ticket, std::move(reply));
 }

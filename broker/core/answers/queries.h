@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "broker/core/admin/queue_admin.h"
+#include "broker/core/admin/schedules.h"
 #include "broker/core/answers/explainer.h"
 #include "broker/core/cursors/source_table.h"
 #include "broker/core/dispatch/dispatcher.h"
@@ -29,7 +30,7 @@ class Queries {
   void Answer(const ListLanesCommand& command);
   void Answer(const ListRunningCommand& command);
   void Answer(const RecentBlocksCommand& command);
-  void Answer(const StatusCommand& command, uint64_t epoch, cursors::SourceTable& sources);
+  void Answer(const StatusCommand& command, uint64_t epoch, cursors::SourceTable& sources, const Schedules& schedules);
   void Answer(const SampleQueuesCommand& command, Estimator& estimator);
 
  private:
@@ -37,6 +38,7 @@ class Queries {
   // Adds the newest running tasks of the queue (null: of all queues) up to block `last`.
   void AddRecentLeases(const QueueState* queue, uint64_t last, RecentBlocksReply* reply);
   WorkerView ViewOf(SessionNumber number, const Session& session) const;
+  std::vector<WorkerLoad> LoadsOf(const Session& session) const;
   // The first of the lane's segments that may hold runs of this block or later ones.
   uint64_t SegmentOf(const Lane& lane, BlockId block);
 

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "broker/core/dispatch/ready_index.h"
 #include "common/name_hash.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -17,6 +18,9 @@ constexpr size_t kUnparked = 16;
 
 // Of those who wait for a meter, to see who shares it.
 constexpr uint32_t kWaitersLooked = 16;
+
+// Limits the time that the core spends on counting throttled tasks.
+constexpr int kThrottledLanesCounted = 20'000;
 
 // Of meters that belong to no throttle.
 const ThrottleRule kLeftAlone;
@@ -708,6 +712,41 @@ void Meters::Describe(ThrottleId throttle, size_t max_meters, ThrottleView* view
       meter_view.scope = context_.state.TypeName(TypeId(static_cast<uint32_t>(key.scope)));
     }
   }
+  if (max_meters > 0 && load.waiting > 0) CountThrottled(throttle, view);
+}
+
+void Meters::CountThrottled(ThrottleId throttle, ThrottleView* view) const {
+  absl::flat_hash_map<uint64_t, MeterView*> listed;
+  for (MeterView& meter : view->meters) listed[meter.scope_number] = &meter;
+  const auto add = [&](uint64_t scope, const Lane& lane) {
+    const uint64_t tasks = lane.fresh_count + lane.timed_due();
+    view->throttled_tasks += tasks;
+    if (const auto found = listed.find(scope); found != listed.end()) found->second->throttled_tasks += tasks;
+  };
+  int steps_left = kThrottledLanesCounted;
+  const auto is_exhausted = [&] {
+    view->more_throttled_tasks = steps_left-- == 0;
+    return view->more_throttled_tasks;
+  };
+  std::map<Parked, uint64_t> scope_of_class;
+  for (auto it = meters_.lower_bound({throttle, 0}); it != meters_.end() && it->first.throttle == throttle; ++it) {
+    for (const Parked& waiter : it->second->waiting) {
+      if (is_exhausted()) return;
+      if (waiter.lane.empty()) {
+        scope_of_class[waiter] = it->first.scope;
+      } else if (const Lane* lane = context_.state.FindLane(waiter.lane)) {
+        add(it->first.scope, *lane);
+      }
+    }
+  }
+  if (scope_of_class.empty()) return;
+  for (const auto& [id, lane] : context_.state.lanes()) {
+    if (is_exhausted()) return;
+    if (!lane->is_ready()) continue;
+    const LaneClass& of = *lane->ready->owner;
+    const auto found = scope_of_class.find({LaneId(), of.queue, of.type, of.urgency});
+    if (found != scope_of_class.end()) add(found->second, *lane);
+  }
 }
 
 Meters::Load Meters::LoadOf(ThrottleId throttle) const {
@@ -720,7 +759,8 @@ std::vector<ThrottleLoad> Meters::Loads() const {
   for (ThrottleId id : rules_.ids()) {
     const ThrottleRule& rule = *rules_.Find(id);
     const breaker::Circuits::Totals totals = circuits_.TotalsOf(id);
-    loads.push_back({rule.name, LoadOf(id).waiting, rule.circuit_breaker.has_value(), totals.open, totals.opened});
+    loads.push_back({rule.name, LoadOf(id).waiting, rule.circuit_breaker.has_value(), totals.open, totals.opened,
+                     rules_.QueuesOf(id)});
   }
   return loads;
 }

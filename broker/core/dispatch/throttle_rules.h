@@ -120,6 +120,8 @@ class ThrottleRules {
   bool MayReject(uint16_t plain_cost) const { return has_capacities() && (plain_cost > 1 || has_units()); }
   const ThrottleRule* Find(ThrottleId id) const;
   std::vector<ThrottleId> ids() const;
+  // Empty: all queues. REQUIRES: the throttle exists.
+  const std::vector<std::string>& QueuesOf(ThrottleId id) const { return rules_.at(id)->queues; }
   void Set(ThrottleId id, const std::string& name, const ThrottleDefinition& definition);
   void Remove(ThrottleId id);
   // Those that count tasks of a queue and type, in the order of their making. Those with a unit come last, in

@@ -1,6 +1,6 @@
 # The web port, rights and the audit, against the real broker. Those that are quick need no other program.
 set(options FILTER unittest REQUIRES python-grpc COST 10)
-foreach(name http access)
+foreach(name http access isolation)
   penstock_check(web_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py BUILDS penstock-broker LABELS quick ${options})
 endforeach()
 foreach(name access_trail teams commands input proxy states stats)
@@ -18,6 +18,7 @@ endforeach()
 penstock_check(web_demand COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demand_test.py BUILDS penstock-broker
   LABELS quick ${options})
 penstock_check(web_confirmation COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/confirmation_test.py BUILDS programs ${options})
+penstock_check(web_bulk_counts COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bulk_counts_test.py BUILDS programs ${options})
 penstock_check(web_metrics COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/metrics_test.py DEFAULT --skip-slow BUILDS programs ${options})
 penstock_check(web_json_payloads COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/json_payloads_test.py BUILDS programs ${options})
 penstock_check(web_json_logs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/json_logs_test.py BUILDS programs ${options})

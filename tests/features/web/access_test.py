@@ -4,6 +4,7 @@
 import json
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 
 from harness.broker import METHODS, STREAMS, Case, Refused, SharedBroker, b64, path_of
@@ -114,7 +115,6 @@ NEEDS = {
     "DrainQueue": ("operate", "its", QUEUE),
     "ResumeQueue": ("operate", "its", QUEUE),
     "RedriveDeadTasks": ("operate", "its", IN_QUEUE),
-    "DismissWarning": ("operate", "its", IN_QUEUE | {"code": "changed-output-replay"}),
     "ReleaseKey": ("operate", "its", IN_QUEUE | {"key": "k"}),
     "DrainWorker": ("operate", "its", {"worker": "mailer"}),
     "PauseSchedule": ("operate", "its", NAMED),
@@ -287,6 +287,12 @@ class Reading(SharedBroker):
             self.b.web("CancelTask", moved, "root")
             self.assertNotIn("z-moved", self.refused("permission_denied", next, stream))
 
+    def test_a_late_wait_names_a_retention_of_zero(self):
+        task = {"taskId": self.b.enqueue("m-late", "root", resultRetention="0s")}
+        self.b.finish("m-late", {"completed": {}}, "root")
+        for token in ("root", "pat"):
+            self.assertIn("result_retention is 0", self.refused("not_found", self.b.web, "WaitTask", task, token))
+
     def test_a_shared_answer_shows_each_only_what_he_may_see(self):
         task = {"taskId": self.b.enqueue("m-shared", "root", headers={"h": SECRET}, delay="9000s")}
         self.b.enqueue("z-shared", "root")
@@ -428,6 +434,47 @@ class Audit(Case):
             self.assertEqual((next(stream), next(stream)), ({}, {"entries": entries[5:]}))
             b.web("PauseQueue", {"name": "mail"}, "ann")
             self.assertEqual([(e["position"], e["method"]) for e in next(stream)["entries"]], [("7", "PauseQueue")])
+
+    def test_an_update_shows_the_old_and_new_values(self):
+        b = self.broker(dev=True)
+
+        def result(method, request):
+            b.web(method, request)
+            return self.entries(b)[0].get("result")
+
+        settings = {"retryPolicy": {"maxAttempts": 3}, "runTimeout": "1800s"}
+        queue = {"queue": {"name": "q", "settings": settings}, "allowMissing": True}
+        self.assertIsNone(result("UpdateQueue", queue))
+        self.assertEqual(result("UpdateQueue", queue), "no values changed")
+        settings |= {"retryPolicy": {"maxAttempts": 5}, "maxWaiting": 9}
+        self.assertEqual(result("UpdateQueue", queue), "max_waiting: (unset) -> 9, retry_policy.max_attempts: 3 -> 5")
+
+        b.web("CreateThrottle", {"throttle": {"name": "t", "queues": ["q"], "maxRunning": 1}})
+        self.assertEqual(
+            result("UpdateThrottle", {"name": "t", "queues": ["q", "r"], "maxRunning": 2}),
+            "max_running: 1 -> 2, queues: [q] -> [q r]",
+        )
+
+        b.web("CreateSchedule", {"schedule": {"name": "s", "times": TIMES, "task": SPEC}})
+        task = SPEC | {"payload": b64("other"), "headers": {SECRET: SECRET}}
+        self.assertEqual(
+            result("UpdateSchedule", {"name": "s", "times": {"cron": "0 5 * * *"}, "task": task}),
+            "task.headers changed, task.payload changed, times.cron: 0 0 1 1 * -> 0 5 * * *",
+        )
+
+    def test_concurrent_updates_are_not_attributed_to_each_other(self):
+        b = self.broker(dev=True)
+        b.enqueue()
+
+        def update(number):
+            field = ("maxWaiting", "maxCrashes")[number % 2]
+            b.web("UpdateQueue", {"queue": {"name": "q", "settings": {field: 10 + number}}})
+
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(update, range(80)))
+        for entry in self.entries(b):
+            other = "max_crashes" if "maxWaiting" in entry["request"] else "max_waiting"
+            self.assertNotIn(other, entry["result"])
 
     def test_it_keeps_no_more_than_it_is_told(self):
         b = self.broker("--audit.entries", "100", "--audit.retention", "1d", dev=True)
