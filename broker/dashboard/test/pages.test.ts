@@ -48,7 +48,7 @@ test('a broker that is busy and in trouble', async (t) => {
   const shown: Record<string, (string | RegExp)[]> = {
     '': [
       /problems need attention/,
-      'no connected worker handles image.resize',
+      'No connected worker handles image.resize',
       /attempts failed.*timed out|attempts failed.*550/,
       '19 dead tasks',
     ],
@@ -78,6 +78,10 @@ test('a broker that is busy and in trouble', async (t) => {
         for (const text of texts) await tab.see(text, tab.page.getByRole('main'));
         await tab.isUsable();
       }
+      await tab.open('workers');
+      await tab.link('1 of 4', tab.row('reporter@app2')).click();
+      await tab.link(ids.running).waitFor();
+      await tab.rows(1);
       await tab.open('queues/mail');
       for (const verb of ['Edit', 'Purge']) {
         await tab.button(verb).click();

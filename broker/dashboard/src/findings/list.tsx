@@ -9,6 +9,10 @@ function Subject({ finding }: { finding: Finding }) {
   return address ? <a href={address}>{subjectOf(finding)}</a> : <b>{subjectOf(finding)}</b>;
 }
 
+/** The cause of no-worker already names the type. */
+const causeOf = ({ code, type, cause = '' }: Finding): string =>
+  sentence(type && code !== 'no-worker' ? `type ${type}: ${cause}` : cause);
+
 const codesWithErrors = new Set(['failing', 'dead-tasks', 'dead-letters']);
 
 /** On the page of their subject, findings are shown without it. */
@@ -19,8 +23,7 @@ export const FindingList = ({ findings, withSubject }: { findings: Finding[]; wi
         {withSubject && <Subject finding={finding} />}
         <div>
           <p>
-            {finding.type ? `Type ${finding.type}: ${finding.cause ?? ''}` : sentence(finding.cause ?? '')}{' '}
-            <span class={`badge ${toneOf(finding)}`}>{finding.code}</span>{' '}
+            {causeOf(finding)} <span class={`badge ${toneOf(finding)}`}>{finding.code}</span>{' '}
             {codesWithErrors.has(finding.code ?? '') && (
               <a href={href('dead', '', { queue: finding.subject })}>View errors</a>
             )}

@@ -74,7 +74,7 @@ test('an SQS queue shows its URL and only the settings that apply', async (t) =>
   await tab.open('queues/jobs');
   for (const text of [QueueUrl, 'Visibility timeout45s', 'Message retention2d'])
     await tab.see(text, tab.region('SQS settings'));
-  await tab.see('no worker or SQS consumer', tab.region('Issues'));
+  await tab.see('No worker or SQS consumer', tab.region('Issues'));
   await checkView(tab, 'sqs-queue');
   await broker.sqs('SendMessage', { QueueUrl, MessageBody: 'second' });
   await broker.sqs('ReceiveMessage', { QueueUrl });
