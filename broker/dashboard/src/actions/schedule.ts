@@ -1,20 +1,25 @@
 import { call } from '../api/connect';
-import type { Schedule } from '../gen/api';
+import type { Overlap, Schedule } from '../gen/api';
 import { href, taskHref } from '../state/route';
 import { mayChange } from '../state/session';
 import { command } from '../text/command';
 import { typeOf } from '../text/task';
 import type { Action } from './action';
 
-export const runSchedule = ({ name = '', task = {} }: Schedule): Action => ({
+const overlapNotes: Partial<Record<Overlap, string>> = {
+  OVERLAP_CANCEL_PREVIOUS: 'This cancels the previous run if it has not finished. ',
+  OVERLAP_SKIP: 'The run is rejected if the previous one has not finished. ',
+};
+
+export const runSchedule = ({ name = '', task = {}, overlap = 'OVERLAP_ALLOW' }: Schedule): Action => ({
   offered: mayChange('operate', task.queue),
   verb: 'Run now',
   title: `Run ${name} now`,
-  text: 'The next scheduled run is not affected.',
+  text: `${overlapNotes[overlap] ?? ''}The next scheduled run is not affected.`,
   concerns: () => `1 task of type ${typeOf(task)} will be enqueued in ${task.queue ?? ''}.`,
   line: () => command('schedule run', [name]),
-  async run() {
-    const { taskId } = await call('ScheduleService/RunScheduleNow', { name });
+  async run({ requestId }) {
+    const { taskId } = await call('ScheduleService/RunScheduleNow', { name, requestId });
     return { text: 'Enqueued 1 task.', link: { href: taskHref(taskId), text: 'View task' } };
   },
 });
@@ -36,8 +41,8 @@ export function pauseOrResumeSchedule({ name = '', task, paused, suspended }: Sc
   };
 }
 
-export const deleteSchedule = ({ name = '', task }: Schedule): Action => ({
-  offered: mayChange('administer', task?.queue),
+export const deleteSchedule = ({ name = '', task, declaredBy }: Schedule): Action => ({
+  offered: !declaredBy && mayChange('administer', task?.queue),
   verb: 'Delete',
   title: `Delete schedule ${name}`,
   text: 'The schedule is permanently deleted.',

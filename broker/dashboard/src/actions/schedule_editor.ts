@@ -8,6 +8,7 @@ import { may, mayChange, maySomewhere, session } from '../state/session';
 import { command, keepingEmpty } from '../text/command';
 import { exactSpan, moment, zoneOf } from '../text/format';
 import { ifGiven, parseDate, parseSpan } from '../text/parse';
+import { inScheduleZone } from '../text/schedule_zone';
 import { withZone } from '../text/zone';
 import { changed, requireChange, type Action, type Field, type Values } from './action';
 import { newPayload, payloadEditor, specChanges } from './payload';
@@ -48,7 +49,6 @@ const timeFields = ({ cron, interval, timeZone = 'UTC', startTime, endTime }: Sc
     label: 'Start time',
     hint: 'Now',
     initial: startTime,
-    required: !!startTime,
     date: true,
   },
   { name: 'end', path: 'times.end_time', label: 'End time', hint: 'Never', initial: endTime, date: true },
@@ -80,6 +80,18 @@ const timesOf = (values: Values): ScheduleTimes => ({
   endTime: ifGiven(values.end, (text) => parseDate(text, usesUtc())),
 });
 
+/** Only the fields of the timing that the user has changed. An undefined value resets its field. */
+function timeChanges(changes: Values, values: Values): ScheduleTimes {
+  const names: Record<string, string> = {
+    cron: 'cron',
+    timeZone: 'zone',
+    interval: 'every',
+    startTime: 'start',
+    endTime: 'end',
+  };
+  return Object.fromEntries(Object.entries(timesOf(values)).filter(([field]) => (names[field] ?? '') in changes));
+}
+
 const policiesOf = (values: Values) => ({
   overlap: overlaps[values.overlap ?? ''],
   catchUp: catchUps[values['catch-up'] ?? ''],
@@ -100,7 +112,10 @@ async function preview(values: Values, signal: AbortSignal): Promise<string> {
     { times: timesOf(values), count: 3 },
     signal,
   );
-  const runs = tickTimes.map(Date.parse).map((time) => `${moment(time, usesUtc())} ${zoneOf(time, usesUtc())}`);
+  const runs = tickTimes.map(Date.parse).map((time) => {
+    const own = usesCron(values) && inScheduleZone(time, values.zone, usesUtc());
+    return `${moment(time, usesUtc())} ${zoneOf(time, usesUtc())}${own ? ` (${own})` : ''}`;
+  });
   return `Runs with this timing: ${runs.join(', ')}`;
 }
 
@@ -149,30 +164,36 @@ export function editSchedule(schedule: Schedule): Action {
     ...editor.fields,
   ];
   return {
-    offered: mayChange('administer', task.queue),
+    offered: !schedule.declaredBy && mayChange('administer', task.queue),
     verb: 'Edit',
     title: `Edit schedule ${name}`,
     text: `Changes apply to future runs. ${graphNote}${readable ? editor.note : restriction}`,
     fields,
+    refresh: async (signal) =>
+      editSchedule((await call('ScheduleService/GetSchedule', { name }, signal)).schedule ?? {}),
     preview,
     line(values) {
       const changes = changed(fields, values);
       return command('schedule update', [name], {
         ...keepingEmpty(changes),
         ...timeOptions(changes),
+        'no-start': changes.start === '',
         'no-end': changes.end === '',
       });
     },
     async run({ values }) {
       const changes = requireChange(changed(fields, values));
       const edits = specChanges(changes, values);
+      const timing = timeChanges(changes, values);
+      const paths = [
+        ...Object.keys(timing).map((field) => `times.${field}`),
+        ...Object.keys(edits).map((field) => `task.${field}`),
+      ];
       await call('ScheduleService/UpdateSchedule', {
         name,
-        times: timeFields(times).some((field) => field.name in changes) ? timesOf(values) : undefined,
+        times: Object.keys(timing).length > 0 ? timing : undefined,
         task: Object.keys(edits).length > 0 ? edits : undefined,
-        updateMask: Object.keys(edits)
-          .map((field) => `task.${field}`)
-          .join(','),
+        updateMask: paths.join(','),
         ...policiesOf(changes),
       });
       return { text: `Updated ${name}.` };

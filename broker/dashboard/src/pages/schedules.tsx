@@ -7,13 +7,18 @@ import type { Schedule } from '../gen/api';
 import { Actions, Badge, Card, Empty, Facts, Heading, Note } from '../parts/bits';
 import { Content } from '../parts/content';
 import { Loading } from '../parts/loading';
+import { LastRun, RunMarks, RunTable } from '../parts/schedule_runs';
 import { found, Search } from '../parts/search';
 import { Table, type Column } from '../parts/table';
-import { Ago, When } from '../parts/time';
+import { Ago, useMoment, When } from '../parts/time';
 import { useLoad } from '../state/load';
+import { zone } from '../state/preferences';
 import { href, queueHref, taskHref } from '../state/route';
 import { may } from '../state/session';
-import { count, duration, sentence } from '../text/format';
+import { useStore } from '../state/store';
+import { stripAnsi } from '../text/ansi';
+import { count, duration, sentence, some } from '../text/format';
+import { inScheduleZone } from '../text/schedule_zone';
 import { typeOf } from '../text/task';
 
 const pollMs = 5000;
@@ -27,17 +32,19 @@ const Times = ({ schedule: { times = {} } }: { schedule: Schedule }) =>
     <>every {duration(times.interval)}</>
   );
 
-const Badges = ({ schedule: { paused, suspended, error, nextTimes } }: { schedule: Schedule }) => (
+const Badges = ({ schedule: { paused, suspended, error, failedRuns, nextTimes } }: { schedule: Schedule }) => (
   <>
     {paused && <Badge tone="warn">paused</Badge>}
     {suspended && <Badge tone="warn">suspended</Badge>}
-    {error && <Badge tone="bad">failing</Badge>}
+    {(!!error || !!failedRuns) && <Badge tone="bad">failing</Badge>}
     {!paused && !suspended && !error && !nextTimes && <Badge tone="plain">ended</Badge>}
   </>
 );
 
 const lastTask = ({ lastTaskId, lastTickTime }: Schedule) =>
   lastTaskId && <a href={taskHref(lastTaskId)}>{lastTickTime ? <Ago time={lastTickTime} /> : lastTaskId}</a>;
+
+const errorOf = ({ error, lastRunError, runs }: Schedule) => stripAnsi(error ?? lastRunError ?? runs?.[0]?.error ?? '');
 
 const columns: Column<Schedule>[] = [
   {
@@ -50,7 +57,10 @@ const columns: Column<Schedule>[] = [
           <a href={href('schedules', schedule.name)}>{schedule.name}</a>
           <Badges schedule={schedule} />
         </span>
-        <small class="clipped">{schedule.error ?? `${typeOf(schedule.task)} in ${schedule.task?.queue ?? ''}`}</small>
+        <small class="clipped">
+          {errorOf(schedule) || `${typeOf(schedule.task)} in ${schedule.task?.queue ?? ''}`}
+        </small>
+        {schedule.declaredBy && <small class="clipped">Declared by worker {schedule.declaredBy}</small>}
       </>
     ),
   },
@@ -60,7 +70,11 @@ const columns: Column<Schedule>[] = [
     order: ({ nextTimes }) => nextTimes?.[0] ?? 'never',
     cell: ({ nextTimes }) => nextTimes && <Ago time={nextTimes[0]} />,
   },
-  { title: 'Last task', cell: lastTask },
+  {
+    title: 'Last run',
+    cell: (schedule) => (schedule.runs?.[0] ? <LastRun run={schedule.runs[0]} /> : lastTask(schedule)),
+  },
+  { title: 'Earlier runs', cell: ({ runs = [] }) => runs.length > 1 && <RunMarks runs={runs.slice(1)} /> },
   {
     title: 'Actions',
     kind: 'buttons',
@@ -140,6 +154,22 @@ function Details({ schedule }: { schedule: Schedule }) {
   );
 }
 
+function NextRun({ time, timeZone }: { time: string; timeZone: string | undefined }) {
+  const write = useMoment();
+  const own = inScheduleZone(Date.parse(time), timeZone, useStore(zone) === 'utc');
+  return (
+    <li>
+      <div>
+        <div class="whole">{write(Date.parse(time))}</div>
+        {own && <div class="muted">{own}</div>}
+      </div>
+      <span class="muted">
+        <Ago time={time} />
+      </span>
+    </li>
+  );
+}
+
 export function OneSchedule({ name }: { name: string }) {
   const loaded = useLoad<Schedule>(
     {
@@ -164,15 +194,30 @@ export function OneSchedule({ name }: { name: string }) {
         {(schedule) => (
           <>
             {schedule.error && <Note tone="bad">{sentence(schedule.error)}</Note>}
+            {!!schedule.failedRuns && (
+              <Note tone="bad">
+                {some(schedule.failedRuns, 'recent run')} failed since the last success. Last error:{' '}
+                {stripAnsi(schedule.lastRunError ?? '')}
+              </Note>
+            )}
+            {schedule.declaredBy && (
+              <Note tone="plain">
+                Worker {schedule.declaredBy} declares this schedule in its code. Change or remove it there, or pause it
+                here.
+              </Note>
+            )}
+            {schedule.runs && (
+              <Card title="Recent runs">
+                <RunTable runs={schedule.runs} />
+              </Card>
+            )}
             <div class="columns">
               <div class="stack">
                 <Card title="Next runs">
                   {schedule.nextTimes ? (
                     <ol class="ticks">
                       {schedule.nextTimes.map((time) => (
-                        <li key={time}>
-                          <When time={time} />
-                        </li>
+                        <NextRun key={time} time={time} timeZone={schedule.times?.timeZone} />
                       ))}
                     </ol>
                   ) : (
