@@ -15,6 +15,7 @@ constexpr char kLimitReached[] = "LIMIT_REACHED";
 constexpr char kNotLeader[] = "NOT_LEADER";
 constexpr char kOtherPartition[] = "OTHER_PARTITION";
 constexpr char kRowRejected[] = "ROW_REJECTED";
+constexpr char kScheduleDeclared[] = "SCHEDULE_DECLARED";
 
 template <class Detail>
 void SetDetail(absl::Status& status, const Detail& detail) {
@@ -103,6 +104,10 @@ bool IsBrokerOlder(const absl::Status& status) { return ValueOfReason(status, kB
 
 absl::Status RowRejected(std::string_view message) {
   return WithReason(absl::FailedPreconditionError(ToAbsl(message)), kRowRejected, "", "");
+}
+
+absl::Status ScheduleDeclared(std::string_view message) {
+  return WithReason(absl::FailedPreconditionError(ToAbsl(message)), kScheduleDeclared, "", "");
 }
 
 std::string FieldOf(const absl::Status& status) {

@@ -47,6 +47,10 @@ bool IsBrokerOlder(const absl::Status& status);
 // ROW_REJECTED.
 absl::Status RowRejected(std::string_view message);
 
+// FAILED_PRECONDITION of a change to a schedule that a worker declares. Its ErrorInfo detail has the reason
+// SCHEDULE_DECLARED.
+absl::Status ScheduleDeclared(std::string_view message);
+
 // The field that InvalidField named, or empty.
 std::string FieldOf(const absl::Status& status);
 // The limit that LimitReached or FieldOverLimit named, or empty.

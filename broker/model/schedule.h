@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "broker/model/route.h"
 #include "broker/model/task_terms.h"
@@ -72,6 +73,31 @@ struct ScheduleChange {
   std::optional<bool> paused;  // of a new one
   // What `times` and `task` were merged with. The change fails with Aborted if the schedule has others by now.
   std::shared_ptr<const ScheduleDefinition> merged_with = {};
+  // It replaces the whole definition, as a starting worker does. The note is optional.
+  bool is_declaration = false;
+};
+
+// A task that a schedule has enqueued; see core/schedule_runs/README.md.
+struct ScheduleRun {
+  TaskId task;
+  Time tick = 0;
+  State state = State::kAvailable;  // kRunning only in replies
+  uint32_t failed_attempts = 0;
+  bool has_died = false;  // also while it is redriven
+  bool resolved = false;  // a success or a pause has followed its failures
+  std::string error = {};
+};
+
+// The unresolved failures of a schedule's runs. Empty while they are too few to report.
+struct RunFailures {
+  uint32_t count = 0;
+  std::string error = {};  // of the newest one
+};
+
+// A RunScheduleNow call that may be retried.
+struct ManualRun {
+  uint64_t request = 0;
+  TaskId task;
 };
 
 // A schedule as operators see it.
@@ -94,6 +120,12 @@ struct ScheduleView {
   // See core/declarations/declared_schedules.h.
   SessionNumber declarer = {};  // the latest worker that declared it in its code; empty: none
   bool suspended = false;
+  bool stalled = false;                     // its time zone is unknown; see `error`
+  std::string denied = {};                  // only in the status: which permission its owner has lost
+  std::string declared_by = {};             // a connected worker that stores it at every start; in memory only
+  std::vector<ScheduleRun> runs = {};       // oldest first
+  RunFailures failures = {};                // derived from `runs`
+  std::vector<ManualRun> manual_runs = {};  // oldest first
 
   bool stopped() const { return paused || suspended; }
 };

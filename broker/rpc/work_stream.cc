@@ -211,6 +211,11 @@ class WorkStream final : public StreamHandler,
     if (HasInput(*request_)) RETURN_IF_ERROR(ToInput(request_, request_size_, context().limits, 0).status());
     ticket_ = context().tickets.AddLasting(self_);
     sized.command.stream = ticket_;
+    for (const std::string& queue : sized.command.queues) {
+      if (!Allows(seat_.pass(), Right::kAdminister, queue) || !Allows(seat_.pass(), Right::kReadPayloads, queue)) {
+        sized.command.queues_without_administer.push_back(queue);
+      }
+    }
     if (!sized.command.resume) sized.command.session_id = RandomHexId();
     {
       MutexLock lock(mu_);

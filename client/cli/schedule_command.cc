@@ -4,6 +4,7 @@
 #include "client/cli/json_payload.h"
 #include "client/cli/permissions.h"
 #include "client/cli/task_fields.h"
+#include "client/cli/task_view.h"
 #include "client/cli/workflow/definition.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
@@ -61,7 +62,25 @@ Cell StateOf(const v1::Schedule& schedule) {
   if (schedule.paused()) return {"paused", Style::kYellow};
   if (schedule.suspended()) return {"suspended", Style::kYellow};
   if (!schedule.error().empty()) return {ended ? "waits" : "failing", Style::kRed};
+  if (schedule.failed_runs() > 0) return {"failing", Style::kRed};
   return ended ? Cell("ended", Style::kYellow) : Cell("active");
+}
+
+void AddRecentRuns(const CommandContext& context, const v1::Schedule& schedule, Facts* facts) {
+  const char* label = "recent runs";
+  for (const v1::ScheduleRun& run : schedule.runs()) {
+    facts->Add(std::exchange(label, ""),
+               fmt::format("{}  task {}  {}{}", LocalTime(schedule.times(), run.tick_time()), run.task_id(),
+                           Paint(StateWord(run.state()), StyleOf(run.state()), context.Color()),
+                           run.error().empty() ? "" : ": " + Printable(run.error())));
+  }
+}
+
+// Why the schedule is failing, or else the error of a last run that may still succeed.
+std::string LastScheduleError(const v1::Schedule& schedule) {
+  if (!schedule.error().empty()) return schedule.error();
+  if (schedule.failed_runs() > 0) return schedule.last_run_error();
+  return schedule.runs().empty() || schedule.runs(0).error().empty() ? "-" : schedule.runs(0).error();
 }
 
 std::string RenderSchedule(const CommandContext& context, const v1::Schedule& schedule, bool withheld) {
@@ -76,6 +95,14 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
     facts.Add("error", Paint(Printable(schedule.error()), Style::kRed, context.Color()) +
                            fmt::format(" ({})", Relative(FromProto(schedule.error_time()), now)));
   }
+  if (schedule.failed_runs() > 0) {
+    facts.Add("failed runs", fmt::format("{} since the last success; last error: {}", schedule.failed_runs(),
+                                         Paint(Printable(schedule.last_run_error()), Style::kRed, context.Color())));
+  }
+  if (!schedule.declared_by().empty()) {
+    facts.Add("declared by",
+              fmt::format("worker {}; change or remove it in its code", Printable(schedule.declared_by())));
+  }
   facts.Add("note", Printable(schedule.note()));
   facts.Add("timing", Printable(TimesText(times)));
   if (times.has_start_time()) facts.Add("start", LocalTime(times, times.start_time()));
@@ -84,7 +111,8 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
     const google::protobuf::Timestamp& next = schedule.next_times(i);
     facts.Add(i == 0 ? "next" : "", fmt::format("{} ({})", LocalTime(times, next), Relative(FromProto(next), now)));
   }
-  if (schedule.has_last_tick_time()) {
+  AddRecentRuns(context, schedule, &facts);
+  if (schedule.runs().empty() && schedule.has_last_tick_time()) {
     facts.Add("last", fmt::format("{} ({}), task {}", LocalTime(times, schedule.last_tick_time()),
                                   Relative(FromProto(schedule.last_tick_time()), now), schedule.last_task_id()));
   }
@@ -99,7 +127,7 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
   facts.Add("cost", Printable(CostText(schedule.task())));
   facts.Add("catch-up", CatchUpText(schedule.catch_up()));
   facts.Add("overlap", OverlapText(schedule.overlap()));
-  facts.Add("runs", fmt::format("{} enqueued, {} skipped, {} missed, {} failed", FormatCount(schedule.fired_total()),
+  facts.Add("runs", fmt::format("{} enqueued, {} skipped, {} missed, {} rejected", FormatCount(schedule.fired_total()),
                                 FormatCount(schedule.skipped_total()), FormatCount(schedule.missed_total()),
                                 FormatCount(schedule.failed_total())));
   facts.Add("created", RelativeAndExact(FromProto(schedule.create_time()), now));
@@ -108,18 +136,26 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
 }
 
 Row ScheduleRow(const v1::Schedule& schedule, absl::Time now) {
-  return {{{.title = "NAME", .shrink_to = 12}, {schedule.name(), Style::kBold}},
-          {{.title = "TIMING", .shrink_to = 16}, TimesText(schedule.times())},
-          {{.title = "NEXT"}, schedule.next_times().empty() ? "-" : Relative(FromProto(schedule.next_times(0)), now)},
-          {{.title = "LAST", .optional = 1}, Relative(FromProto(schedule.last_tick_time()), now)},
-          {{.title = "LAST TASK", .optional = 2}, schedule.last_task_id().empty() ? "-" : schedule.last_task_id()},
-          {{.title = "TYPE", .shrink_to = 10, .optional = 3}, TypeOrWorkflowName(schedule.task())},
-          {{.title = "ENQUEUED", .right = true}, FormatCount(schedule.fired_total())},
-          {{.title = "SKIPPED", .right = true, .optional = 1}, FormatCount(schedule.skipped_total())},
-          {{.title = "MISSED", .right = true, .optional = 1}, FormatCount(schedule.missed_total())},
-          {{.title = "FAILED", .right = true},
-           {FormatCount(schedule.failed_total()), schedule.failed_total() > 0 ? Style::kRed : Style::kPlain}},
-          {{.title = "STATE"}, StateOf(schedule)}};
+  const bool has_run = !schedule.runs().empty();
+  const Cell outcome =
+      has_run ? Cell(StateWord(schedule.runs(0).state()), StyleOf(schedule.runs(0).state())) : Cell("-");
+  return {
+      {{.title = "NAME", .shrink_to = 12}, {schedule.name(), Style::kBold}},
+      {{.title = "TIMING", .shrink_to = 16}, TimesText(schedule.times())},
+      {{.title = "NEXT"}, schedule.next_times().empty() ? "-" : Relative(FromProto(schedule.next_times(0)), now)},
+      {{.title = "LAST", .optional = 1}, Relative(FromProto(schedule.last_tick_time()), now)},
+      {{.title = "OUTCOME"}, outcome},
+      {{.title = "LAST TASK", .optional = 2}, schedule.last_task_id().empty() ? "-" : schedule.last_task_id()},
+      {{.title = "TYPE", .shrink_to = 10, .optional = 3}, TypeOrWorkflowName(schedule.task())},
+      {{.title = "ENQUEUED", .right = true, .optional = 1}, FormatCount(schedule.fired_total())},
+      {{.title = "SKIPPED", .right = true, .optional = 1, .hide_zeros = true}, FormatCount(schedule.skipped_total())},
+      {{.title = "MISSED", .right = true, .optional = 1, .hide_zeros = true}, FormatCount(schedule.missed_total())},
+      {{.title = "REJECTED", .right = true, .hide_zeros = true},
+       {FormatCount(schedule.failed_total()), schedule.failed_total() > 0 ? Style::kRed : Style::kPlain}},
+      {{.title = "STATE"}, StateOf(schedule)},
+      {{.title = "DECLARED BY", .shrink_to = 12, .optional = 2, .hide_dashes = true},
+       schedule.declared_by().empty() ? "-" : schedule.declared_by()},
+      {{.title = "LAST ERROR", .shrink_to = 20, .hide_dashes = true}, LastScheduleError(schedule)}};
 }
 
 absl::Status PrintSchedule(CommandContext& context, const v1::Schedule& schedule) {
@@ -225,6 +261,7 @@ struct ScheduleUpdate : TaskArguments {
   v1::UpdateScheduleRequest request;  // but for times and task
   TimesArguments times;
   std::optional<std::string> workflow_file;
+  bool no_start = false;
   bool no_end = false;
 };
 
@@ -235,6 +272,9 @@ absl::Status ChangeTimes(const ScheduleUpdate& arguments, v1::UpdateScheduleRequ
     return absl::InvalidArgumentError("use either --cron or --every, not both");
   if (given.has_end_time() && arguments.no_end)
     return absl::InvalidArgumentError("use either --end or --no-end, not both");
+  if (given.has_start_time() && arguments.no_start)
+    return absl::InvalidArgumentError("use either --start or --no-start, not both");
+  if (arguments.no_start) request->mutable_update_mask()->add_paths("times.start_time");
   if (arguments.no_end) request->mutable_update_mask()->add_paths("times.end_time");
   if (cron.empty() && given.ByteSizeLong() == 0) return absl::OkStatus();
   *request->mutable_times() = given;
@@ -244,9 +284,7 @@ absl::Status ChangeTimes(const ScheduleUpdate& arguments, v1::UpdateScheduleRequ
 }
 
 // Validates the payload that the task will have against the content type that it will have.
-absl::Status CheckScheduledPayload(CommandContext& context, const ScheduleUpdate& arguments, v1::TaskSpec* task) {
-  ASSIGN_OR_RETURN(const auto response, Call(context, &ScheduleStub::GetSchedule, arguments.request.name()));
-  const v1::TaskSpec& stored = response.schedule().task();
+absl::Status CheckScheduledPayload(const ScheduleUpdate& arguments, const v1::TaskSpec& stored, v1::TaskSpec* task) {
   if (!arguments.HasPayload()) task->set_payload(stored.payload());
   if (!arguments.Has("content_type")) task->set_content_type(stored.content_type());
   if (stored.has_workflow() && task->type().empty()) {
@@ -264,12 +302,8 @@ absl::Status ChangeTask(CommandContext& context, const ScheduleUpdate& arguments
   ASSIGN_OR_RETURN(google::protobuf::FieldMask mask, UpdateMaskOf(arguments));
   if (!given.queue().empty()) mask.add_paths("queue");
   if (!given.type().empty()) mask.add_paths("type");
-  // A payload and its content type are validated together, so they are sent together.
   const bool changes_payload = arguments.HasPayload() || arguments.Has("content_type");
-  if (changes_payload) {
-    mask.add_paths("payload");
-    mask.add_paths("content_type");
-  }
+  if (arguments.HasPayload() && !arguments.Has("payload")) mask.add_paths("payload");
   if (mask.paths().empty()) return absl::OkStatus();
   for (const std::string& path : mask.paths()) request->mutable_update_mask()->add_paths("task." + path);
   // The options are validated as those of a new task. Only the broker knows whether the task has a unique key.
@@ -284,7 +318,15 @@ absl::Status ChangeTask(CommandContext& context, const ScheduleUpdate& arguments
   task->set_queue(given.queue());
   task->set_type(given.type());
   if (given.has_unique_key()) *task->mutable_unique_key() = given.unique_key();
-  return changes_payload ? CheckScheduledPayload(context, arguments, task) : absl::OkStatus();
+  if (!changes_payload) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ScheduleStub::GetSchedule, request->name()));
+  const v1::TaskSpec& stored = response.schedule().task();
+  RETURN_IF_ERROR(CheckScheduledPayload(arguments, stored, task));
+  // A workflow's first input also needs a content type.
+  if (!arguments.Has("content_type") && task->content_type() != stored.content_type()) {
+    request->mutable_update_mask()->add_paths("task.content_type");
+  }
+  return absl::OkStatus();
 }
 
 absl::Status UpdateSchedule(CommandContext& context, const ScheduleUpdate& arguments) {
@@ -343,7 +385,7 @@ void AddScheduleCommands(const CommandGroup& root) {
   group.AddList("List schedules by name", "penstock schedule list\npenstock schedule list -o json", "schedules",
                 &ScheduleStub::ListSchedules, &v1::ListSchedulesResponse::schedules, ScheduleRow);
 
-  auto [get, name] = group.Add("get", "Show a schedule's timing, next runs, counts and policies",
+  auto [get, name] = group.Add("get", "Show a schedule's timing, next and recent runs, counts and policies",
                                "penstock schedule get nightly", GetSchedule);
   get.alias("show");
   AddText(get, "SCHEDULE", &name, "SCHEDULE", "Schedule name")->required();
@@ -376,6 +418,7 @@ void AddScheduleCommands(const CommandGroup& root) {
                 UpdateSchedule);
   AddField(update, &updated.request, "SCHEDULE", "name", "Schedule name")->required();
   AddTimesFields(update, &updated.times);
+  update.add_flag("--no-start", updated.no_start, "Remove the start time");
   update.add_flag("--no-end", updated.no_end, "Remove the end time");
   AddPolicyFields(update, &updated.request);
   AddField(update, &updated.spec, "--queue QUEUE", "queue", "Queue for the schedule's tasks");
@@ -398,7 +441,7 @@ void AddScheduleCommands(const CommandGroup& root) {
                said("paused"));
   add_steering("resume", "Resume a paused or suspended schedule from its next run time", &ScheduleStub::ResumeSchedule,
                said("resumed"));
-  add_steering("run", "Enqueue a task now and print its ID, without affecting the next run",
+  add_steering("run", "Enqueue a task now and print its ID; with --overlap cancel, this cancels the previous run",
                &ScheduleStub::RunScheduleNow,
                [](const auto&, const v1::RunScheduleNowResponse& response) { return response.task_id(); });
   add_steering("delete", "Delete a schedule, keeping the tasks it has enqueued", &ScheduleStub::DeleteSchedule,

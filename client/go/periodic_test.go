@@ -43,7 +43,10 @@ func TestAPeriodicTaskRunsOncePerTickAcrossWorkersAndDeploys(t *testing.T) {
 	broker.Restart()
 	first := awaitSchedule(t, client, anySchedule)
 	tagged := SendWelcome.With(Welcome{"ada"}, penstock.Tags("tuned"))
-	must(client.Schedules().Update(t.Context(), first.Name, penstock.ScheduleChange{Overlap: penstock.OverlapSkip, Task: &tagged}))(t)
+	// While a worker is connected, only a complete declaration can change the schedule.
+	must(client.Schedules().Upsert(t.Context(), penstock.NewSchedule{
+		Name: first.Name, Times: times, Task: tagged, Overlap: penstock.OverlapSkip, Reset: []string{"times", "task", "start_within", "catch_up"},
+	}))(t)
 	deployed := broker.Advance(time.Hour)
 	broker.Work(periodicWorker(penstock.WorkerOptions{}, times))
 	second := awaitSchedule(t, client, func(s *penstock.Schedule) bool { return !s.UpdateTime.Before(deployed) })

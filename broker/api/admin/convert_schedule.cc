@@ -2,6 +2,7 @@
 
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <utility>
 
@@ -19,6 +20,7 @@ namespace penstock::broker {
 namespace {
 
 constexpr int kNextTimes = 5;
+constexpr int kRunsInList = 5;
 
 struct CheckedTimes {
   ScheduleTimes times;
@@ -169,6 +171,8 @@ absl::StatusOr<Sized<ScheduleCommand>> ToScheduleUpdate(const v1::UpdateSchedule
   }
   RETURN_IF_ERROR(ReadPolicies(nullptr, request, limits, &change));
   if (request.has_note()) change.note = request.note();
+  change.is_declaration = change.merged_with == nullptr && change.times && change.task && change.start_within &&
+                          change.catch_up && change.overlap;
   return Finish(ScheduleVerb::kUpdate, request.name(), std::move(change));
 }
 
@@ -207,6 +211,13 @@ absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const UpdateOfStoredSchedule& u
   ScheduleChange change;
   if (update.is_merged) change.merged_with = update.stored;
   return ToScheduleUpdate(update.request, &update.stored->times, std::move(change), limits, now);
+}
+
+absl::StatusOr<ScheduleCommand> ToCommand(const v1::RunScheduleNowRequest& request, const ApiLimits& limits) {
+  ASSIGN_OR_RETURN(ScheduleCommand command, ToNamedCommand<ScheduleCommand>(ScheduleVerb::kRunNow, request, limits));
+  ASSIGN_OR_RETURN(const RequestId id, CallId(request.request_id(), limits));
+  command.request = id.low;
+  return command;
 }
 
 absl::StatusOr<std::vector<Time>> PreviewTicks(const v1::PreviewScheduleRequest& request, const ApiLimits& limits,
@@ -269,6 +280,18 @@ void ToProto(const ScheduleView& schedule, ScheduleDetail detail, v1::Schedule* 
   out->set_failed_total(schedule.failed_total);
   out->set_error(schedule.error);
   if (schedule.error_time != 0) SetTimestamp(schedule.error_time, out->mutable_error_time());
+  out->set_declared_by(schedule.declared_by);
+  out->set_failed_runs(schedule.failures.count);
+  out->set_last_run_error(schedule.failures.error);
+  for (const ScheduleRun& run : std::views::reverse(schedule.runs)) {
+    if (detail == ScheduleDetail::kInList && out->runs_size() == kRunsInList) break;
+    v1::ScheduleRun* shown = out->add_runs();
+    shown->set_task_id(run.task.ToString());
+    SetTimestamp(run.tick, shown->mutable_tick_time());
+    shown->set_state(static_cast<v1::TaskState>(run.state));
+    shown->set_failed_attempts(run.failed_attempts);
+    shown->set_error(run.error);
+  }
 }
 
 }  // namespace penstock::broker

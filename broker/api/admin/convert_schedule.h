@@ -39,9 +39,7 @@ inline auto ToCommand(const v1::PauseScheduleRequest& request, const ApiLimits& 
 inline auto ToCommand(const v1::ResumeScheduleRequest& request, const ApiLimits& limits) {
   return ToNamedCommand<ScheduleCommand>(ScheduleVerb::kResume, request, limits);
 }
-inline auto ToCommand(const v1::RunScheduleNowRequest& request, const ApiLimits& limits) {
-  return ToNamedCommand<ScheduleCommand>(ScheduleVerb::kRunNow, request, limits);
-}
+absl::StatusOr<ScheduleCommand> ToCommand(const v1::RunScheduleNowRequest& request, const ApiLimits& limits);
 inline auto ToCommand(const v1::DeleteScheduleRequest& request, const ApiLimits& limits) {
   return ToNamedCommand<ScheduleCommand>(ScheduleVerb::kDelete, request, limits);
 }

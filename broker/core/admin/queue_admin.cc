@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "broker/core/admin/deduplication_scope.h"
-#include "broker/core/admin/queue_warnings.h"
+#include "broker/core/conditions/describe.h"
 #include "broker/core/dead_letter/targets.h"
 #include "broker/core/events/event_queue.h"
 #include "broker/core/releases/counts.h"
@@ -13,7 +13,6 @@
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/tasks/waiting_bytes.h"
 #include "broker/core/usage/limits.h"
-#include "broker/core/warnings/warnings.h"
 #include "broker/model/chosen_settings.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -35,7 +34,7 @@ void QueueAdmin::Restore() {
   if (context_.options.paused) return;
   for (const auto& [name, queue] : context_.state.queues()) {
     QueueSettings resolved = Resolve(queue->settings, context_.options.queue_defaults);
-    if (resolved == queue->settings) continue;
+    if (resolved == queue->settings && !std::exchange(queue->has_stored_warnings, false)) continue;
     queue->settings = std::move(resolved);
     PutQueueRecord(context_, *queue);
   }
@@ -54,7 +53,6 @@ QueueView QueueAdmin::View(QueueState* of) {
   view.name = queue.name;
   view.settings = queue.settings;
   view.metadata = queue.metadata;
-  view.warnings = queue.warnings;
   view.paused = queue.paused();
   for (const auto& [part, until] : queue.pauses) view.pauses.push_back({part, until});
   view.draining = queue.draining;
@@ -70,6 +68,7 @@ QueueView QueueAdmin::View(QueueState* of) {
   const SpanEstimate drained_in = estimator_.DrainedIn(queue);
   if (view.unhandled_types.empty()) view.drained_in = drained_in;
   dead_letters_.Describe(queue, &view);
+  view.conditions = conditions::Describe(context_, lifecycle_, queue, view.oldest_available);
   view.suspended_routes = routes::DescribeSuspended(context_.options, queue.name, queue.settings);
   return view;
 }
@@ -153,8 +152,6 @@ absl::Status QueueAdmin::Update(const QueueCommand& command, QueueState* queue) 
   if (queue->settings.drop_oldest != before.drop_oldest) dispatcher_.RefreshDropOrder(*queue);
   SetWeights(queue);
   StartCountingBytes(context_, lifecycle_, queue, before.max_waiting_bytes);
-  usage::ReviewLimits(context_, *queue, before);
-  CheckQueueUpdate(context_, *queue, before);
   if (!queue->settings.dead_blocks_key) ReleaseDeadKeys(*queue);
   return absl::OkStatus();
 }
@@ -280,21 +277,6 @@ void QueueAdmin::Apply(const ListKeysCommand& command) {
   context_.ReplyTo(command.ticket, std::move(reply));
 }
 
-void QueueAdmin::Apply(const RaiseWarningCommand& command) {
-  const QueueState* queue = Find(command.ticket, command.queue);
-  if (queue == nullptr) return;
-  const Warning& warning = command.warning;
-  warnings::Raise(context_, *queue, warning.code, warning.subject, [&] { return warning.message; });
-  context_.ReplyTo(command.ticket, absl::OkStatus());
-}
-
-void QueueAdmin::Apply(const DismissWarningCommand& command) {
-  const QueueState* queue = Find(command.ticket, command.queue);
-  if (queue == nullptr) return;
-  warnings::Dismiss(context_, *queue, command.code, command.ignore);
-  Apply(QueueCommand{command.ticket, QueueVerb::kGet, command.queue, {}});
-}
-
 void QueueAdmin::Apply(const ReleaseKeyCommand& command) {
   const QueueState* queue = Find(command.ticket, command.queue);
   if (queue == nullptr) return;
@@ -337,6 +319,7 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
   releases::DeleteCounts(context_, *queue);
   context_.Fact(LogFact::Kind::kQueueDeleted, FormatLogMessage("queue={}", queue->name));
   lifecycle_.EndSubscriptions(*queue);
+  context_.schedule_runs.QueueDeleted(queue->name);
   pauses_.Forget(queue);
   enqueuer_.Forget(queue->name);
   dispatcher_.Forget(*queue);

@@ -105,6 +105,23 @@ records::ScheduleProgressRecord ToProgressRecord(const ScheduleView& schedule, c
   record.set_error_time(schedule.error_time);
   record.set_declarer_session(schedule.declarer.value());
   record.set_suspended(schedule.suspended);
+  record.clear_runs();
+  for (const ScheduleRun& run : schedule.runs) {
+    records::ScheduleProgressRecord::Run* out = record.add_runs();
+    out->set_task_id(run.task.value());
+    out->set_tick(run.tick);
+    out->set_state(static_cast<uint32_t>(run.state));
+    out->set_failed_attempts(run.failed_attempts);
+    out->set_has_died(run.has_died);
+    out->set_resolved(run.resolved);
+    out->set_error(run.error);
+  }
+  record.clear_manual_runs();
+  for (const ManualRun& run : schedule.manual_runs) {
+    records::ScheduleProgressRecord::ManualRun* out = record.add_manual_runs();
+    out->set_request(run.request);
+    out->set_task_id(run.task.value());
+  }
   return record;
 }
 
@@ -139,6 +156,18 @@ void ReadRecord(const records::ScheduleProgressRecord& record, ScheduleView* sch
   schedule->error_time = record.error_time();
   schedule->declarer = SessionNumber(record.declarer_session());
   schedule->suspended = record.suspended();
+  for (const records::ScheduleProgressRecord::Run& run : record.runs()) {
+    schedule->runs.push_back({.task = TaskId(run.task_id()),
+                              .tick = run.tick(),
+                              .state = static_cast<State>(run.state()),
+                              .failed_attempts = run.failed_attempts(),
+                              .has_died = run.has_died(),
+                              .resolved = run.resolved(),
+                              .error = run.error()});
+  }
+  for (const records::ScheduleProgressRecord::ManualRun& run : record.manual_runs()) {
+    schedule->manual_runs.push_back({run.request(), TaskId(run.task_id())});
+  }
 }
 
 records::ThrottleRecord ToRecord(const ThrottleView& throttle, ThrottleId id, const std::string& newer) {

@@ -24,6 +24,7 @@ constexpr int kMissedCounted = 1'000;
 constexpr Span kCatchUpRetry = 250 * kMilli;
 // Bounds the work of a tick among many equal schedules.
 constexpr int kTwinsSearched = 64;
+constexpr size_t kManualRunsRemembered = 10;
 
 NewTask ViewOf(const ScheduledTask& task) {
   NewTask view;
@@ -41,6 +42,17 @@ NewTask ViewOf(const ScheduledTask& task) {
 }
 
 std::string TimeText(Time time) { return absl::FormatTime("%Y-%m-%dT%H:%M:%E*SZ", ToTime(time), absl::UTCTimeZone()); }
+
+bool IsFailingOrSuspended(const ScheduleView& view) {
+  return view.suspended || !view.error.empty() || view.failures.count > 0;
+}
+
+absl::Status RefuseChangeOfDeclared(const ScheduleView& view) {
+  return ScheduleDeclared(
+      fmt::format("schedule {0} is declared by worker {1}, whose next start would undo this; change the worker's code, "
+                  "or stop the schedule with 'penstock schedule pause {0}'",
+                  view.name, view.declared_by));
+}
 
 }  // namespace
 
@@ -69,8 +81,14 @@ absl::Status Schedules::Restore(const StoreReader& store) {
           fmt::format("the schedule has stopped: {}; fix the cause and restart the broker, or update the schedule",
                       ToStd(ticks.status().message()));
       view.error_time = context_.now.wall;
+      view.stalled = true;
       context_.Fact(LogFact::Kind::kScheduleFailed, FormatLogMessage("schedule={} {}", view.name, view.error));
     }
+    // A repair may have lost a task, and then its outcome is unknown.
+    std::erase_if(view.runs,
+                  [this](const ScheduleRun& run) { return !IsFinal(run.state) && !lifecycle_.Unfinished(run.task); });
+    context_.schedule_runs.Restore(&view);
+    UpdateSuspects(view);
     schedules_.emplace(view.name, std::move(schedule));
     return absl::OkStatus();
   };
@@ -108,6 +126,8 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
     case ScheduleVerb::kPause:
       if (view.paused) break;
       view.paused = true;
+      if (!view.stalled) view.error.clear();
+      schedule_runs::Tracker::ResolveFailures(&view);
       SetNext(schedule, kNever);
       PutProgress(*schedule);
       context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("paused schedule={}", command.name));
@@ -124,12 +144,13 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
       context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("resumed schedule={}", command.name));
       break;
     case ScheduleVerb::kRunNow: {
-      ASSIGN_OR_RETURN(reply->task, MakeTask(schedule, context_.WallNow()));
-      enqueuer_.CloseBlock();
-      PutProgress(*schedule);
+      ASSIGN_OR_RETURN(reply->task, RunNow(schedule, command.request));
       break;
     }
     case ScheduleVerb::kDelete:
+      if (!view.declared_by.empty()) return RefuseChangeOfDeclared(view);
+      context_.schedule_runs.Remove(view);
+      suspects_.erase(view.name);
       SetNext(schedule, kNever);
       bytes_ -= view.definition->task.bytes();
       by_fingerprint_.erase({schedule->fingerprint, view.name});
@@ -139,8 +160,29 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
       context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("deleted schedule={}", command.name));
       return absl::OkStatus();
   }
-  reply->schedule = view;
+  reply->schedule = Show(view);
   return absl::OkStatus();
+}
+
+absl::StatusOr<TaskId> Schedules::RunNow(Schedule* schedule, uint64_t request) {
+  std::vector<ManualRun>& earlier = schedule->view.manual_runs;
+  if (const auto same = std::ranges::find(earlier, request, &ManualRun::request); same != earlier.end()) {
+    return same->task;
+  }
+  ASSIGN_OR_RETURN(const TaskId task, MakeTask(schedule, context_.WallNow()));
+  enqueuer_.CloseBlock();
+  if (request != 0) earlier.push_back({request, task});
+  if (earlier.size() > kManualRunsRemembered) earlier.erase(earlier.begin());
+  PutProgress(*schedule);
+  return task;
+}
+
+ScheduleView Schedules::Show(const ScheduleView& view) {
+  ScheduleView shown = view;
+  for (ScheduleRun& run : shown.runs) {
+    if (!IsFinal(run.state) && context_.state.FindLease(run.task) != nullptr) run.state = State::kRunning;
+  }
+  return shown;
 }
 
 absl::StatusOr<Schedules::Schedule*> Schedules::Create(const ScheduleCommand& command) {
@@ -201,6 +243,10 @@ absl::Status Schedules::Update(const ScheduleChange& change, Schedule* schedule)
   // The same times go on with the ticks they had.
   const bool new_times = change.times && (*change.times != definition->times || !schedule->ticks);
   if (new_times) definition->times = *change.times;
+  if (!view.declared_by.empty() && !change.is_declaration &&
+      !declarations::AreEquivalent(*definition, *view.definition)) {
+    return RefuseChangeOfDeclared(view);
+  }
   const uint64_t fingerprint = declarations::Fingerprint(*definition);
   if (new_times) {
     // A renamed interval keeps its rhythm.
@@ -209,11 +255,18 @@ absl::Status Schedules::Update(const ScheduleChange& change, Schedule* schedule)
     const Time anchor = definition->times.start != 0 ? definition->times.start : first;
     ASSIGN_OR_RETURN(schedule->ticks, Ticks::Make(ToTickSpec(definition->times, anchor)));
     view.anchor = anchor;
+    view.stalled = false;
     view.error.clear();
     Restart(schedule);
   }
   bytes_ += definition->task.bytes() - view.definition->task.bytes();
+  const bool moves = definition->task.queue != view.definition->task.queue;
   view.definition = std::move(definition);
+  if (moves && !view.runs.empty()) {
+    schedule_runs::Tracker::HideErrors(&view);
+    PutProgress(*schedule);
+  }
+  UpdateSuspects(view);
   by_fingerprint_.erase({std::exchange(schedule->fingerprint, fingerprint), view.name});
   by_fingerprint_[{fingerprint, view.name}] = &view;
   view.update_time = context_.now.wall;
@@ -225,10 +278,27 @@ void Schedules::Answer(const ListSchedulesCommand& command) {
   SchedulesReply reply;
   auto next = schedules_.upper_bound(command.after);
   for (; next != schedules_.end() && reply.schedules.size() < command.limit; ++next) {
-    reply.schedules.push_back(next->second->view);
+    reply.schedules.push_back(Show(next->second->view));
   }
   reply.more = next != schedules_.end();
   context_.ReplyTo(command.ticket, std::move(reply));
+}
+
+std::vector<ScheduleView> Schedules::Troubled() const {
+  std::vector<ScheduleView> troubled;
+  for (const auto& [name, view] : suspects_) {
+    const absl::Status allowed = routes::CheckSchedule(context_.options, view->definition->task);
+    if (allowed.ok() && !IsFailingOrSuspended(*view)) continue;
+    troubled.push_back({.name = view->name,
+                        .definition = view->definition,
+                        .last_task = view->last_task,
+                        .error = view->error,
+                        .suspended = view->suspended,
+                        .stalled = view->stalled,
+                        .denied = std::string(allowed.message()),
+                        .failures = view->failures});
+  }
+  return troubled;
 }
 
 // --- what workers declare ---
@@ -254,6 +324,10 @@ void Schedules::Declare(std::string_view name, SessionNumber worker) {
     // The next tick stores a later worker, so that starting a pool does not rewrite each schedule once per worker.
     PutProgress(*schedule);
   }
+}
+
+void Schedules::SetDeclaredBy(absl::FunctionRef<std::string_view(const ScheduleView&)> worker_of) {
+  for (auto& [name, schedule] : schedules_) schedule->view.declared_by = worker_of(schedule->view);
 }
 
 void Schedules::Suspend(std::string_view name) {
@@ -435,6 +509,7 @@ absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   ++view.fired_total;
   view.last_tick = tick;
   view.last_task = made.task;
+  context_.schedule_runs.AddRun(&view, made.task, tick);
   view.error.clear();
   return made.task;
 }
@@ -472,6 +547,16 @@ void Schedules::PutDefinition(const Schedule& schedule) {
 void Schedules::PutProgress(const Schedule& schedule) {
   context_.Put(Family::kMeta, context_.keys.ScheduleProgress(schedule.view.name),
                ToProgressRecord(schedule.view, schedule.newer_progress));
+  UpdateSuspects(schedule.view);
+}
+
+void Schedules::UpdateSuspects(const ScheduleView& view) {
+  // An owner can lose a permission at any time.
+  if (!view.paused && (IsFailingOrSuspended(view) || !view.definition->task.owner.empty())) {
+    suspects_[view.name] = &view;
+  } else {
+    suspects_.erase(view.name);
+  }
 }
 
 }  // namespace penstock::broker

@@ -33,7 +33,9 @@ class Schedules {
 
   // `cancel` ends a task that waits, and asks one that runs to end.
   Schedules(CoreContext& context, Enqueuer& enqueuer, Lifecycle& lifecycle, CancelTask cancel)
-      : context_(context), enqueuer_(enqueuer), lifecycle_(lifecycle), cancel_(std::move(cancel)) {}
+      : context_(context), enqueuer_(enqueuer), lifecycle_(lifecycle), cancel_(std::move(cancel)) {
+    context.schedule_runs.set_on_change([this](const ScheduleView& view) { PutProgress(*Find(view.name)); });
+  }
 
   // After a recovery of everything else.
   absl::Status Restore(const StoreReader& store);
@@ -41,12 +43,17 @@ class Schedules {
   void Apply(const ScheduleCommand& command);
   void Answer(const ListSchedulesCommand& command);
 
+  // The unpaused schedules that are failing or suspended, sorted by name and without their runs.
+  std::vector<ScheduleView> Troubled() const;
+
   size_t size() const { return schedules_.size(); }
   void ForEach(absl::FunctionRef<void(const ScheduleView&)> visit) const;
   // Whether its last task waits or runs.
   bool HasUnfinishedTask(const ScheduleView& view);
   // Notes that a connected worker declares the schedule, which ends a suspension. REQUIRES: the schedule exists.
   void Declare(std::string_view name, SessionNumber worker);
+  // Sets ScheduleView::declared_by of every schedule.
+  void SetDeclaredBy(absl::FunctionRef<std::string_view(const ScheduleView&)> worker_of);
   // REQUIRES: the schedule exists.
   void Suspend(std::string_view name);
 
@@ -77,6 +84,9 @@ class Schedules {
   absl::Status Change(const ScheduleCommand& command, ScheduleReply* reply);
   absl::StatusOr<Schedule*> Create(const ScheduleCommand& command);
   absl::Status Update(const ScheduleChange& change, Schedule* schedule);
+  absl::StatusOr<TaskId> RunNow(Schedule* schedule, uint64_t request);
+  // A copy for a reply, in which running tasks have that state.
+  ScheduleView Show(const ScheduleView& view);
 
   bool PassTicks();
   // Passes its next tick, with those before `now` that need no task of their own. Returns the ticks looked at.
@@ -103,6 +113,7 @@ class Schedules {
   void SetNext(Schedule* schedule, Time next, Time retry_time = 0);
   void PutDefinition(const Schedule& schedule);
   void PutProgress(const Schedule& schedule);
+  void UpdateSuspects(const ScheduleView& view);
 
   CoreContext& context_;
   Enqueuer& enqueuer_;
@@ -113,7 +124,9 @@ class Schedules {
   // Those that have a next tick, by Schedule::due and their name.
   absl::btree_set<std::pair<Time, std::string_view>> due_;
   absl::btree_map<std::pair<uint64_t, std::string_view>, const ScheduleView*> by_fingerprint_;  // and name
-  size_t bytes_ = 0;                                                                            // of all tasks held
+  // What Troubled has to look at.
+  absl::btree_map<std::string_view, const ScheduleView*> suspects_;
+  size_t bytes_ = 0;  // of all tasks held
   tenancy::SharedLimit count_limit_{context_, context_.options.max_schedules};
   tenancy::SharedLimit byte_limit_{context_, context_.options.max_schedule_bytes};
 };

@@ -13,21 +13,10 @@
 #include "broker/core/routes/permissions.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/slots.h"
-#include "broker/core/warnings/warnings.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
-
-void WarnOfUnusableTarget(CoreContext& context, QueueState& source) {
-  const std::string& target = source.settings.dead_letter_queue;
-  warnings::Raise(context, source, "unusable-dead-letter-queue", target, [&] {
-    return fmt::format(
-        "failed tasks stay dead in this queue, because its dead-letter queue {} is missing, draining or at a limit; "
-        "fix that queue, and redrive them",
-        target);
-  });
-}
 
 // Callers see the task as it is now, whatever happens to it in the dead-letter queue.
 void NoteFailure(CoreContext& context, const Lifecycle::StoredTask& task, DeadReason reason,
@@ -37,6 +26,7 @@ void NoteFailure(CoreContext& context, const Lifecycle::StoredTask& task, DeadRe
   failure.set_reason(static_cast<uint32_t>(reason));
   failure.set_time(context.now.wall);
   failure.set_attempt(record->attempt());
+  if (record->has_progress()) *failure.mutable_progress() = record->progress();
   failure.set_recorded_attempts(record->attempt_records() + record->attempts_size());
   failure.set_unique_key(std::string(task.extras().unique_key));
   if (!record->has_output()) return;
@@ -50,7 +40,6 @@ void NoteFailure(CoreContext& context, const Lifecycle::StoredTask& task, DeadRe
 void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record, DeadReason reason) {
   QueueState* source = context_.state.FindQueue(lease->queue);
   QueueState* target = context_.state.FindQueue(source->settings.dead_letter_queue);
-  if (target == nullptr && !source->settings.dead_letter_queue.empty()) WarnOfUnusableTarget(context_, *source);
   if (target != nullptr && stored != nullptr && dead_letter::CanRelocate(*stored) &&
       routes::CheckDeadLetters(context_.options, source->name, source->settings).ok()) {
     // The move would remove its life timeout, and the task would run again.
@@ -90,11 +79,13 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   place.lane.type = RegisteredType(place.lane.type);
   if (!admit_dead_letter_(place, relocated.spec.size()).ok() ||
       !quota::CheckBytes(context_, *target, relocated.spec.size(), source).ok()) {
-    WarnOfUnusableTarget(context_, *source);
+    source->recent.dead_letter_rejection_time = context_.now.wall;
     return false;
   }
+  target->recent.dead_letter_time = context_.now.wall;
 
   dead_hooks_.AddDeath(task, *source, place.type, reason);
+  context_.schedule_runs.Ended(task, State::kDead, reason);
   emitter_.Add(*source,
                {.task = task,
                 .state = State::kDead,
@@ -172,6 +163,7 @@ absl::Status Lifecycle::RestoreDeadLetter(TaskId id) {
   record.clear_dead_letter_source();
   PutRecord(id, record);
   RetakeUniqueKey(task);
+  context_.schedule_runs.Redriven(id);
   return absl::OkStatus();
 }
 

@@ -27,7 +27,7 @@ bool AnyStep(const v1::TaskSpec& graph, std::string_view graph_queue,
 
 void DeclaredSchedules::AddWorker(const OpenSessionCommand& hello, SessionNumber worker) {
   if (hello.declared_schedules == nullptr) return;
-  Code code{*hello.declared_schedules, hello.queues, {}};
+  Code code{*hello.declared_schedules, hello.queues, {}, hello.queues_without_administer};
   for (const HandledType& type : hello.types) code.types.push_back(type.type);
   for (auto* names : {&code.schedules, &code.queues, &code.types}) std::sort(names->begin(), names->end());
   if (hello.resume) {
@@ -83,14 +83,19 @@ absl::flat_hash_set<const ScheduleView*> DeclaredSchedules::CollectDeclared() {
     for (const std::string& name : pool.first.schedules) by_name[name].push_back(&pool);
   }
   absl::flat_hash_set<const ScheduleView*> declared;
-  schedules_.ForEach([&](const ScheduleView& schedule) {
+  schedules_.SetDeclaredBy([&](const ScheduleView& schedule) {
     const std::string_view name = schedule.name;
+    SessionNumber newest;
     // A name that another team holds is stored as NAME@QUEUE.
     for (const Pool* pool : by_name[name.substr(0, name.find('@'))]) {
       if (!MayDeclare(*pool, schedule)) continue;
       schedules_.Declare(name, *pool->second.rbegin());
       declared.insert(&schedule);
+      // Without the permission, the worker leaves the definition to a deploy step.
+      if (std::ranges::contains(pool->first.queues_without_administer, schedule.definition->task.queue)) continue;
+      newest = std::max(newest, *pool->second.rbegin());
     }
+    return newest.empty() ? std::string_view() : std::string_view(sessions_.Find(newest)->worker_name);
   });
   return declared;
 }
@@ -104,9 +109,9 @@ void DeclaredSchedules::Check() {
       return session == nullptr || !session->connected();
     });
   }
-  std::erase_if(pools_, [](const Pool& pool) { return pool.second.empty(); });
+  const size_t left = std::erase_if(pools_, [](const Pool& pool) { return pool.second.empty(); });
   const auto abandoned_before = std::exchange(abandoned_since_, {});
-  if (pools_.empty()) return;
+  if (pools_.empty() && left == 0) return;
 
   const auto declared = CollectDeclared();
   for (const auto& [number, session] : sessions_.all()) {

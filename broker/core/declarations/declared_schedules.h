@@ -36,6 +36,7 @@ class DeclaredSchedules {
     std::vector<std::string> schedules;
     std::vector<std::string> queues;
     std::vector<std::string> types;
+    std::vector<std::string> queues_without_administer;
 
     friend auto operator<=>(const Code&, const Code&) = default;
   };
@@ -44,7 +45,7 @@ class DeclaredSchedules {
   using PoolTest = absl::FunctionRef<bool(const Pool& pool, bool has_queue, bool has_type)>;
 
   void Check();
-  // Also tells each schedule who declares it.
+  // Also tells each schedule who declares it, if anyone does.
   absl::flat_hash_set<const ScheduleView*> CollectDeclared();
   // With access control, a worker does not affect the schedules of other queues.
   bool MayDeclare(const Pool& pool, const ScheduleView& schedule) const;

@@ -5,6 +5,7 @@
 
 #include "common/coding.h"
 #include "common/name_hash.h"
+#include "google/protobuf/util/message_differencer.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::broker::declarations {
@@ -31,6 +32,17 @@ uint64_t Fingerprint(const ScheduleDefinition& schedule) {
     PutBytes(&bytes, value);
   }
   return NameHash(bytes);
+}
+
+bool AreEquivalent(const ScheduleDefinition& a, const ScheduleDefinition& b) {
+  if (a.times != b.times || a.start_within != b.start_within || a.catch_up != b.catch_up || a.overlap != b.overlap ||
+      a.note != b.note) {
+    return false;
+  }
+  v1::TaskSpec first;
+  v1::TaskSpec second;
+  return first.ParseFromString(a.task.spec) && second.ParseFromString(b.task.spec) &&
+         google::protobuf::util::MessageDifferencer::Equals(first, second);
 }
 
 }  // namespace penstock::broker::declarations

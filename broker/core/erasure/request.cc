@@ -194,6 +194,12 @@ absl::Status Request::DeleteRoot(TaskId id) {
   const bool ends_window = holders_.contains(id) && !dry_run_;
   if (!task) {
     if (ends_window) env_.lifecycle.EraseUniqueKey(queue_, id, holders_.at(id));
+    // A schedule keeps the error of a run beyond the task's retention.
+    const std::string* name = context_.schedule_runs.FindQueueOfError(id);
+    const QueueState* queue = name != nullptr ? context_.state.FindQueue(*name) : nullptr;
+    if (queue == nullptr || !MayDeleteIn(ScopeOf(queue_), *queue)) return absl::OkStatus();
+    if (!dry_run_) context_.schedule_runs.Deleted(id);
+    ++reply_.deleted;
     return absl::OkStatus();
   }
   if (!command_.scope.Matches({std::string(context_.state.TypeName(task->type)), task->spec.group()})) {

@@ -13,6 +13,7 @@
 #include "broker/core/effects.h"
 #include "broker/core/options.h"
 #include "broker/core/quota/accounts.h"
+#include "broker/core/schedule_runs/tracker.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/commit_builder.h"
 #include "broker/core/state/core_state.h"
@@ -82,6 +83,8 @@ struct CoreContext {
   std::function<void(const MeterKey&, Time until)> tell_cooling = [](const MeterKey&, Time) {};
   size_t delivered_bytes = 0;  // since the core was made
   std::string sealed;          // PutUntil keeps its memory from call to call
+
+  broker::schedule_runs::Tracker schedule_runs;
 
   // The earliest times that were put under Keys::Expiry and Keys::Retention; the janitor takes them over.
   Time expiry_added = kNever;

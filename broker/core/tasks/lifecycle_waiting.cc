@@ -216,6 +216,7 @@ absl::Status Lifecycle::Redrive(StoredTask task) {
   record.clear_predecessor_id();
   record.set_attempt_base(record.attempt());
   record.set_redriven(true);
+  if (!IsDeadLetter(record, queue->name)) context_.schedule_runs.Redriven(task.id);
   record.clear_end_time();
   record.clear_forget_time();
   record.clear_dead_reason();
@@ -228,6 +229,7 @@ absl::Status Lifecycle::Redrive(StoredTask task) {
 void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgetting why) {
   const auto state = static_cast<State>(record.state());
   const QueueId queue_id(record.queue_id());
+  if (why == Forgetting::kPurged) context_.schedule_runs.Deleted(task);
   const absl::StatusOr<lookup::Entries> entries = lookup::ReadEntries(context_, task, record);
   entries.ok() ? lookup::RemoveEntries(context_, *entries)
                : context_.Unreadable(entries.status(), "task " + task.ToString());

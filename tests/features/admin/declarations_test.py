@@ -185,9 +185,43 @@ class Schedules(AdminCase):
         Worker(self, "report").stop()
         Worker(self)
         self.assertEqual(self.suspended(), ["report"])
+        found = [(one["code"], one["severity"], one.get("subject")) for one in self.call("GetStatus")["findings"]]
+        self.assertIn(("schedule-suspended", "SEVERITY_NOTICE", "report"), found)
         self.call("ResumeSchedule", name="report")
         self.b.advance(HOUR)
         self.assertEqual((self.fired(), self.suspended()), (1, []))
+
+    def test_only_a_declaration_changes_a_declared_schedule(self) -> None:
+        self.with_clock()
+        self.schedule("report")
+        worker = Worker(self, "report", workerName="billing-1")
+        self.assertEqual(self.call("ListSchedules")["schedules"][0]["declaredBy"], "billing-1")
+        policies = {"startWithin": "0s", "catchUp": "CATCH_UP_ONE", "overlap": "OVERLAP_ALLOW"}
+        declaration = {"times": EACH_MINUTE, "task": child(), **policies}
+        for method, fields in (
+            ("UpdateSchedule", {"times": EACH_MINUTE}),
+            ("UpdateSchedule", {"task": {"priority": 9}, "updateMask": "task"}),
+            ("UpdateSchedule", {**declaration, "updateMask": "times,task"}),
+            ("DeleteSchedule", {}),
+        ):
+            error = self.refused("failed_precondition", self.call, method, name="report", **fields)
+            self.assertRegex(str(error), "worker billing-1.*penstock schedule pause report")
+        self.call("UpdateSchedule", name="report", **declaration)
+        self.call("UpdateSchedule", name="report", **declaration, updateMask="times,task")  # changes nothing
+        self.call("PauseSchedule", name="report")
+        worker.stop()
+        self.assertNotIn("declaredBy", self.call("GetSchedule", name="report")["schedule"])
+        self.call("DeleteSchedule", name="report")
+
+    def test_a_deploy_step_updates_a_schedule_that_its_workers_may_not_store(self) -> None:
+        self.on_disk(access=[rule("deploy", "q"), rule("worker", "q") | {"rights": ["work"]}])
+        self.token = "deploy"
+        self.schedule("report")
+        self.token = "worker"
+        Worker(self, "report")
+        self.token = "deploy"
+        updated = self.call("UpdateSchedule", name="report", times=EACH_MINUTE, updateMask="times")["schedule"]
+        self.assertEqual((updated["times"], updated.get("declaredBy")), (EACH_MINUTE, None))
 
     def test_teams_with_the_same_schedule_name(self) -> None:
         self.on_disk(access=[rule("ann", "ann"), rule("bob", "bob")])

@@ -29,8 +29,8 @@ class Revocation(AdminCase):
         self.b.write_access([ROOT, *rules, rule(f"marker{self.files}", "none")])
         self.b.web("ListQueues", {}, f"marker{self.files}")
 
-    def notices(self) -> str:
-        return "\n".join(self.call("GetStatus")["broker"].get("notices", []))
+    def problems(self) -> str:
+        return "\n".join(self.call("GetStatus")["broker"].get("problems", []))
 
     def fail_task(self) -> tuple[str, str]:
         task = self.get(self.handler().end(FAILED))
@@ -40,7 +40,7 @@ class Revocation(AdminCase):
         self.update("ann", deadLetterQueue="target", retryPolicy={"maxAttempts": 1})
         self.allow_ann(rule("ann", "q"))
         self.assertEqual(self.fail_task(), ("q", "dead"))
-        until(lambda: "ann lacks the enqueue permission" in self.notices())
+        until(lambda: "ann lacks the enqueue permission" in self.problems())
         self.update("root", maxWaiting=100)
         self.crash()
         self.assertEqual(self.fail_task(), ("q", "dead"))
@@ -51,7 +51,7 @@ class Revocation(AdminCase):
         self.allow_ann()
         self.update("root", deadLetterQueue="target")
         self.assertEqual(self.fail_task()[0], "target")
-        until(lambda: "suspended" not in self.notices())
+        until(lambda: "suspended" not in self.problems())
 
     def test_events_are_kept_as_dead_tasks(self) -> None:
         self.update("ann", events={"queue": "target", "includeResult": True})
@@ -61,7 +61,7 @@ class Revocation(AdminCase):
         task = self.handler().complete("secret")
         until(lambda: self.count("dead") == 1)
         self.assertEqual(self.count("enqueuedTotal", "target"), 0)
-        until(lambda: "events are suspended" in self.notices())
+        until(lambda: "events are suspended" in self.problems())
 
         [event] = self.call("ListTasks", filter={"queue": "q", "states": ["TASK_STATE_DEAD"]})["tasks"]
         self.call("UpdateTask", taskId=event["taskId"], spec={"queue": "target"}, retry=True)

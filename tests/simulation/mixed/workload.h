@@ -8,6 +8,7 @@
 #include "tests/simulation/mixed/operator.h"
 #include "tests/simulation/mixed/producer.h"
 #include "tests/simulation/mixed/pull_worker.h"
+#include "tests/simulation/mixed/scheduler.h"
 #include "tests/simulation/mixed/stream_worker.h"
 #include "tests/simulation/sim_workload.h"
 
@@ -22,7 +23,7 @@ class Workload final : public SimWorkload {
   explicit Workload(SimWorld& world);
 
   void Start() override { SetUp(0); }
-  bool idle() const override { return producer_.finished(); }
+  bool idle() const override { return producer_.finished() && scheduler_.finished(); }
   void Finish() override;
 
   const Counts& counts() const { return context_.counts; }
@@ -36,6 +37,7 @@ class Workload final : public SimWorkload {
   const std::vector<Command> setup_;
   Census census_;
   Producer producer_{context_};
+  Scheduler scheduler_{context_};
   Deployer deployer_{context_, census_};
   Operator operator_{context_, census_, deployer_};
   StreamWorker workers_[2] = {{context_, "first"}, {context_, "second"}};
