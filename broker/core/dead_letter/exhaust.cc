@@ -79,7 +79,7 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   place.lane.type = RegisteredType(place.lane.type);
   if (!admit_dead_letter_(place, relocated.spec.size()).ok() ||
       !quota::CheckBytes(context_, *target, relocated.spec.size(), source).ok()) {
-    source->recent.dead_letter_rejection_time = context_.now.wall;
+    if (!target->draining) source->recent.dead_letter_rejection_time = context_.now.wall;
     return false;
   }
   target->recent.dead_letter_time = context_.now.wall;
