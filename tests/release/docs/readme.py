@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from pages import Step, run_steps, steps_of
 
 HANDLER_GUIDE_LANGUAGES = ("Python", "TypeScript")
-ARTIFACTS = {"Python": "wheel", "TypeScript": "npm", "Go": "tarball,go"}
+PACKAGE_COMMAND = re.compile(r"deploy/package --build-dir build/dev --only (\S+)\n")
 
 
 def blocks_for(page: Path, language: str) -> list[list[Step]]:
@@ -32,14 +32,17 @@ def main() -> int:
     if language == "Python":
         # The first block builds Penstock and runs the tests.
         _, save_example, run_example = steps_of((source / "README.md").read_text(encoding="utf-8"))
-        blocks = [*blocks, [Step("cd ..\n")], save_example, run_example, [Step("cd tutorial\n")]]
+        blocks = [*blocks, [Step("cd ../..\n")], save_example, run_example, [Step("cd build/tutorial\n")]]
     if language in HANDLER_GUIDE_LANGUAGES:
         blocks += blocks_for(source / "docs/guides/handlers.md", language)
     steps = [step for block in blocks for step in block]
+    # The first command runs outside the shell, so that it packages the build under test without changing the checkout.
+    (kinds,) = PACKAGE_COMMAND.findall(steps[0].typed)
+    steps[0].typed = PACKAGE_COMMAND.sub("", steps[0].typed)
     with TemporaryDirectory(prefix="penstock-packages-") as packages:
-        options = ["--build-dir", str(bin_dir.parent), "--only", ARTIFACTS[language], "--out", packages]
+        options = ["--build-dir", str(bin_dir.parent), "--only", kinds, "--out", packages]
         subprocess.run([source / "deploy/package", *options], check=True)
-        link = Step(f"ln -s {shlex.quote(packages)} packages\n")
+        link = Step(f"ln -s {shlex.quote(packages)} build/packages\n")
         problems = run_steps(language, [link, *steps], source, bin_dir, installs=True)
     print("\n".join(problems) or f"{language}: {sum(bool(step.shown) for step in steps)} outputs match")
     return 1 if problems else 0
