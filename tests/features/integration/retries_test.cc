@@ -289,7 +289,7 @@ TEST_F(RetriesTest, QueuesSayHowTheirTasksWaitAndForHowLongTheyKeepTheCancelled)
   EXPECT_THAT(ran.out, HasSubstr("completed 1d, cancelled 1h, dead 30d"));
   ran = Cli({"queue", "update", "mail", "--backoff", "linear", "--multiplier", "3"});
   EXPECT_EQ(ran.code, 2);
-  EXPECT_THAT(ran.err, HasSubstr("queue.settings.retry_policy.multiplier"));
+  EXPECT_THAT(ran.err, HasSubstr("penstock: --multiplier: "));
   ran = Cli({"queue", "update", "mail", "--backoff", "fixed"});
   EXPECT_THAT(ran.out, HasSubstr("backoff 10s up to 1h"));
   ran = Cli({"queue", "update", "mail", "--backoff", "exponential", "--multiplier", "3"});

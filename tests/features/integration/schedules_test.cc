@@ -208,7 +208,7 @@ TEST_F(SchedulesTest, AreSteeredByTheCommandLine) {
   EXPECT_EQ(Cli({"schedule", "update", "nightly", "--no-end"}).code, 0);
   EXPECT_FALSE(Get("nightly").times.end_time);
   ran = Cli({"schedule", "update", "nightly", "--unique-key", "one", "--overlap", "cancel"});
-  EXPECT_THAT(ran.err, HasSubstr("omit unique_key"));
+  EXPECT_THAT(ran.err, HasSubstr("omit --unique-key"));
 
   ran = Cli({"schedule", "update", "nightly", "--payload", "new", "--every", "1h"});
   EXPECT_EQ(ran.code, 0) << ran.err;
