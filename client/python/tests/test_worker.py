@@ -363,7 +363,7 @@ def test_a_process_that_crashes_costs_one_task(penstock_broker: TestBroker) -> N
             task_in_a_process.enqueue("exit").wait()
         task = task_in_a_process.enqueue("wait")
         for info in client.watch(task):
-            if info.progress is not None and not info.cancel_requested:
+            if info.progress is not None and not (info.cancel_requested or info.finished):
                 client.cancel(task)
         assert client.get(task).state == "cancelled"
         assert task_in_a_process.enqueue("work").wait() not in (child, os.getpid())
