@@ -18,7 +18,7 @@ test('the values in a link are escaped, and a task that lacks one has no link', 
 
 test("a task's page", async (t) => {
   const broker = await startBroker(t, {
-    options: ['--dev', '--web.task-link', 'https://logs.invalid/?q="{task_id}"&t={trace_id}'],
+    options: ['--dev', '--log.level', 'info', '--web.task-link', 'https://logs.invalid/?q="{task_id}"&t={trace_id}'],
   });
   await startDurableWorker(broker);
   await broker.worker('importer', ['imports'], {

@@ -256,7 +256,7 @@ class DurableHandlers(CliCase, TaskCase):
         shown = self.cli("workflow", "get", run.id)[0]
         self.assertRegex(shown, "undo +pending +defer refund .*on failure, timeout or cancellation")
         self.assertRegex(shown, "race +completed +select .*won by late")
-        self.assertRegex(shown, "ship +running +run .*retries in .*1 failed attempt, busy")
+        self.assertRegex(shown, "ship +retrying +run .*retries in .*1 failed attempt, busy")
 
     def test_retry_names_the_final_failures_that_it_keeps(self) -> None:
         self.b.enqueue(self.queue, type="h")

@@ -45,7 +45,8 @@ TEST_F(StepProgressTest, FailedStepDoesNotResetTheAttempts) {
     Pass(5 * kSecond);
   }
   EXPECT_EQ(StateOf(task_), State::kDead);
-  EXPECT_EQ(Workflow().steps_size(), 1);
+  ASSERT_EQ(Workflow().steps_size(), 2);
+  EXPECT_EQ(Workflow().steps(1).state(), v1::STEP_STATE_FAILED);
 }
 
 TEST_F(StepProgressTest, BreakerCountsASuspensionAfterAStoredStepAsASuccess) {
