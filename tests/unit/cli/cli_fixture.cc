@@ -20,6 +20,7 @@ constexpr char kStatus[] = R"pb(
   broker {
     version: "0.1.0"
     start_time { seconds: 1799730800 }
+    uptime { seconds: 269200 }
     data_dir: "/var/lib/penstock"
     disk_free_bytes: 871878361088
     disk_watermark_bytes: 50000000000

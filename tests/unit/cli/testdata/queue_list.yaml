@@ -47,10 +47,9 @@ items:
       stopped: "0"
       oldest_age: "125s"
     pauses: []
-    warnings: []
-    ignored_warnings: []
     dead_letter_sources: []
     chosen_settings: []
+    findings: []
     create_time: "2027-01-03T18:13:20Z"
   - name: reports
     settings:
@@ -99,9 +98,8 @@ items:
       releases: []
       stopped: "0"
     pauses: []
-    warnings: []
-    ignored_warnings: []
     dead_letter_sources: []
     chosen_settings: []
+    findings: []
     create_time: "2027-01-14T04:13:20Z"
 next_page_token: ""
