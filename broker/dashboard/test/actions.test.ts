@@ -297,7 +297,7 @@ test('a wrong value or a refusal keeps the dialog open, and closing it changes n
   await refused('Pause', { Duration: 'soon' }, 'Invalid duration "soon"');
   await refused('Pause', { Scope: 'one type', Name: ' ' }, 'Enter the name');
   await refused('Enqueue', { Type: 't', Payload: '{"a":' }, 'Invalid JSON');
-  await refused('Edit', { 'Max attempts': '5000' }, /max_?attempts/i);
+  await refused('Edit', { 'Max attempts': '5000' }, /^Max attempts: /);
   await tab.button('Purge').click();
   await tab.see('1 task will be deleted');
   await tab.fill({ 'To confirm': 'other' });

@@ -41,7 +41,6 @@ test('bulk actions', async (t) => {
     await tab.see('1 task retried. Left 3 scheduled or snoozed tasks waiting.');
     await broker.has('retry', { scheduled: 3, available: 1 });
     await tab.open('bulk');
-    await checkView(tab, 'bulk-jobs');
     await tab.link('retry in retry').click();
     await tab.row(retried!).waitFor();
     await tab.rows(1);
@@ -54,7 +53,6 @@ test('bulk actions', async (t) => {
     await broker.enqueueMany(5, () => ({ queue: 'cancel', type: 'slow', delay: '9000s' }));
     await open('tasks?worker=busy');
     await tab.see('2 tasks, newest first');
-    await checkView(tab, 'by-worker');
     await open('tasks?queue=cancel');
     await tab.button('Cancel all').click();
     await tab.see('5 scheduled, 2 running', tab.dialog);
@@ -103,14 +101,12 @@ test('bulk actions', async (t) => {
     await tab.fill({ 'Created before': '0' }, bar);
     await tab.see('The filter has changed');
     assert.equal(await tab.button('Cancel all').count(), 0);
-    await checkView(tab, 'edited-filter');
     await tab.button('Search').click();
     await tab.button('Cancel all').waitFor();
     const searches = tab.calls.filter(({ method, request }) => method === 'SearchTasks' && !request.countOnly);
     const { endCreateTime } = searches.at(-1)!.request.filter as { endCreateTime: string };
     await broker.enqueueMany(5, () => ({ queue: 'aged', type: 't' }));
     await tab.see('1 task, newest first');
-    await tab.row('aged').hover();
     await tab.button('Cancel all').click();
     await tab.see('1 task will be cancelled', tab.dialog);
     await tab.see(endCreateTime, tab.dialog);

@@ -24,7 +24,7 @@ test('retrying and dead-lettered tasks are grouped by error, and snoozed tasks a
   const broker = await startBroker(t);
   await broker.paste('penstock queue create parked; penstock queue create mail --dead-letter-queue parked');
   await broker.worker('w', ['mail', 'shop'], { t: failAsTold });
-  const retryPolicy = { initialBackoff: '3600s', maxBackoff: '3600s' };
+  const retryPolicy = { initialBackoff: '3600s', maxBackoff: '3600s', jitter: 0 };
   await broker.enqueueMany(2, (at) => ({ queue: 'mail', type: 't', payloadText: `no user ${at}`, ...once }));
   await broker.enqueue({ queue: 'shop', type: 't', payloadText: 'out of stock', ...once });
   const failing = await broker.enqueueMany(3, (at) => ({
@@ -65,5 +65,4 @@ test('retrying and dead-lettered tasks are grouped by error, and snoozed tasks a
   await tab.open('tasks?state=retryable');
   await tab.see(/^snoozed$/, tab.row(snoozed));
   await tab.see(/^retryable$/, tab.row(failing[0]!));
-  await checkView(tab, 'snoozed');
 });

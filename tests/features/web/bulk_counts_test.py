@@ -61,7 +61,7 @@ class Counts(Jobs, SharedBroker):
     def test_a_retry_starts_future_tasks_only_if_they_are_selected(self):
         snoozed = self.b.enqueue(self.queue)
         self.b.finish(self.queue, {"snoozed": {"delay": "86400s"}})
-        failed = self.b.enqueue(self.queue, retryPolicy={"initialBackoff": "3600s", "maxBackoff": "3600s"})
+        failed = self.b.enqueue(self.queue, retryPolicy={"initialBackoff": "3600s", "maxBackoff": "3600s", "jitter": 0})
         self.b.finish(self.queue, FAILED)
         dead, by_id, by_state = self.dead(), self.future(), self.future()
         counted = self.bulk("retry", "--dry-run")

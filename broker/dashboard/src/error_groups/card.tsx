@@ -53,6 +53,8 @@ const groupActions = ({ verbs }: Population, group: DeadGroup, partial: boolean)
     const others = partial ? ' Tasks that are not loaded yet are left out, even if they have this error.' : '';
     return {
       ...action,
+      // Beside "Close", a bare "Cancel" would look like the way out of the dialog.
+      verb: verb === 'cancel' ? 'Cancel group' : action.verb,
       text: `This applies only to the ${group.type} tasks listed under "${titleOf(group)}"${variants}.${others} ${action.text}`,
     };
   });
@@ -96,7 +98,10 @@ function columns(population: Population, partial: boolean): Column<DeadGroup>[] 
 function Members({ of, group, partial }: { of: Population; group: DeadGroup | undefined; partial: boolean }) {
   const selection = useSelection(group?.tasks);
   if (!group) return <Empty title="No tasks in this group" />;
-  const actions = groupActions(of, group, partial).map((action) => ({ ...action, verb: `${action.verb} group` }));
+  const actions = groupActions(of, group, partial).map((action) => ({
+    ...action,
+    verb: action.verb.replace(/( group)?$/, ' group'),
+  }));
   return <TaskTable tasks={group.tasks} summary={some(group.tasks.length, 'task')} {...{ selection, actions }} />;
 }
 

@@ -36,7 +36,7 @@ export function Dead({ status }: { status: Status }) {
   const { filters, total } = tasksOf(chosen, 'dead', deadIn);
   const dead: Population = {
     kind: 'dead',
-    title: 'Grouped by error',
+    title: 'Dead tasks by error',
     // For a queue that is missing or not readable, the broker's error says so.
     filters: queue ? [deadIn(queue)] : filters,
     total,

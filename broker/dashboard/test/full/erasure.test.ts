@@ -63,7 +63,7 @@ test('each deletion previews the children that it deletes and the tasks that sta
   await tab.see('included 2 child or event tasks');
 
   await tab.open('tasks?tag=customer:42');
-  await tab.row(selected).getByRole('checkbox').check();
+  await tab.page.getByLabel(`Select ${selected}`).check();
   await tab.button('Delete selected').click();
   await previews(4);
   await tab.fill({ 'To confirm': 'orders' });
