@@ -629,20 +629,21 @@ struct RetryWorkflowCommand {
 };
 
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
-using Command = std::variant<
-    EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
-    WatchTaskCommand, UnwatchCommand, ResolveKeyCommand, ListByKeyCommand, CancelTaskCommand, RetryTaskCommand,
-    UpdateTaskCommand, DeleteTaskCommand, MoveTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand,
-    ListLanesCommand, ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand,
-    ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand,
-    FollowCoolingsCommand, CoolCommand, TakeStatsCommand, SampleQueuesCommand, DemandCommand, GroupBacklogCommand,
-    GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand, RetryWorkflowCommand, OpenCallbackCommand,
-    FinishCallbackCommand, pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand,
-    result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand,
-    cursors::SourceCommand, compaction::StartCommand, compaction::BudgetCommand, erasure::EraseCommand,
-    output::EmitCommand, output::FollowCommand, files::UploadCommand, files::AbortCommand, files::AttachCommand,
-    files::CheckLeaseCommand, DeliveriesReleased, SetReleaseCommand,
-    costs::ReportCommand, uids::FindCommand, uids::UpdateCommand>;
+using Command =
+    std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
+                 WatchTaskCommand, UnwatchCommand, ResolveKeyCommand, ListByKeyCommand, CancelTaskCommand,
+                 RetryTaskCommand, UpdateTaskCommand, DeleteTaskCommand, MoveTaskCommand, ExplainTaskCommand,
+                 SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand, RecentBlocksCommand,
+                 QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand,
+                 ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
+                 TakeStatsCommand, SampleQueuesCommand, DemandCommand, GroupBacklogCommand, GetStepsCommand,
+                 ListChildrenCommand, ApplyStepCommand, SignalCommand, RetryWorkflowCommand, OpenCallbackCommand,
+                 FinishCallbackCommand, pull::PollCommand, pull::AbandonCommand, pull::ReportCommand,
+                 pull::ReceiptsCommand, result_cache::GetCommand, result_cache::InvalidateCommand,
+                 cursors::CursorCommand, cursors::ListCommand, cursors::SourceCommand, compaction::StartCommand,
+                 compaction::BudgetCommand, erasure::EraseCommand, output::EmitCommand, output::FollowCommand,
+                 files::UploadCommand, files::AbortCommand, files::AttachCommand, files::CheckLeaseCommand,
+                 DeliveriesReleased, SetReleaseCommand, costs::ReportCommand, uids::FindCommand, uids::UpdateCommand>;
 
 }  // namespace penstock::broker
 

@@ -4,7 +4,6 @@
 #include <limits>
 #include <map>
 #include <set>
-#include <span>
 #include <sstream>
 #include <utility>
 
@@ -478,12 +477,14 @@ std::string LabelOfEnum(const std::string& name) { return absl::AsciiStrToLower(
 void AddFindings(const std::vector<v1::Finding>& all, Families* out) {
   // Several findings may have the same labels, for example two problems of a cluster.
   std::map<Labels, int> counts;
-  for (const v1::Finding& finding : std::span(all).first(std::min(all.size(), findings::kFindingsShown))) {
+  size_t seen = 0;
+  for (const v1::Finding& finding : all) {
+    const bool has_own_series = ++seen <= findings::kFindingsShown;
     ++counts[{{"code", finding.code()},
               {"severity", LabelOfEnum(v1::Finding::Severity_Name(finding.severity()))},
               {"kind", LabelOfEnum(v1::Finding::Kind_Name(finding.kind()))},
-              {"subject", finding.subject()},
-              {"type", finding.type()}}];
+              {"subject", has_own_series ? finding.subject() : "_other"},
+              {"type", has_own_series ? finding.type() : ""}}];
   }
   out->Start("penstock_finding", "Current problems and notices, as in penstock status.");
   for (const auto& [labels, count] : counts) out->Add(labels, count);

@@ -70,10 +70,14 @@ void AddClusterFindings(const v1::Cluster& cluster, const std::vector<v1::Findin
   }
 }
 
+// Directories are often named after a team or a customer.
+bool MaySeeBackupDirectories(const findings::Findings& findings) {
+  return Allows(findings.pass(), Right::kAdminister, kAllQueues);
+}
+
 // `partition`: absent unless the cluster has several.
 void AddCorruptBackup(const CorruptBackup& backup, std::optional<uint8_t> partition, findings::Findings* findings) {
-  // Directories are named by administrators, often after a team or a customer.
-  if (!Allows(findings->pass(), Right::kAdminister, kAllQueues)) {
+  if (!MaySeeBackupDirectories(*findings)) {
     return findings->Problem("backup-corrupt", kBackupSubject, fmt::format("backup {} is corrupt", backup.id),
                              "penstock backup list");
   }
@@ -90,7 +94,9 @@ void AddCorruptBackup(const CorruptBackup& backup, std::optional<uint8_t> partit
 void AddBackupFindings(const BackupFigures& backups, std::optional<uint8_t> partition, findings::Findings* findings) {
   for (const CorruptBackup& backup : backups.corrupt) AddCorruptBackup(backup, partition, findings);
   if (!backups.failure.empty()) {
-    findings->Problem("backup-failed", kBackupSubject, backups.failure, "penstock backup create");
+    findings->Problem("backup-failed", kBackupSubject,
+                      MaySeeBackupDirectories(*findings) ? backups.failure : "the last backup failed",
+                      "penstock backup create");
   }
   if (std::string offsite = backups.freshness.OffsiteProblem(); !offsite.empty()) {
     findings->Add(backups.freshness.offsite == 0 ? v1::Finding::SEVERITY_NOTICE : v1::Finding::SEVERITY_PROBLEM,

@@ -20,6 +20,7 @@ namespace {
 
 // Problems are never left out to make room for notices, but many notices would push them off the screen.
 constexpr int kNoticesShown = 10;
+constexpr uint64_t kProblemsShown = 30;
 
 Cell Count(uint64_t count, Style style = Style::kPlain) {
   return {FormatCount(count), count == 0 ? Style::kDim : style};
@@ -157,7 +158,7 @@ class Screen {
     uint64_t notices = 0;
     for (const v1::Finding& finding : status_.findings()) {
       if (options_.rows > 0 && std::ranges::count(text_, '\n') > options_.rows / 3) break;
-      if (notices == kNoticesShown) break;
+      if (problems == kProblemsShown || notices == kNoticesShown) break;
       ++(finding.severity() == v1::Finding::SEVERITY_PROBLEM ? problems : notices);
       text_ += RenderFinding(finding, options_.columns, options_.color);
     }

@@ -59,7 +59,7 @@ std::optional<Failing> DescribeWindow(CoreContext& context, Lifecycle& lifecycle
   return std::nullopt;
 }
 
-// The queue as a whole is named only if none of its types is.
+// The queue as a whole is named only if none of its types is, or if it has more failing types than windows.
 std::vector<Failing> DescribeFailing(CoreContext& context, Lifecycle& lifecycle, const QueueState& queue) {
   std::vector<Failing> failing;
   for (const bool whole_queue : {false, true}) {
@@ -67,7 +67,7 @@ std::vector<Failing> DescribeFailing(CoreContext& context, Lifecycle& lifecycle,
       if (window.type.empty() != whole_queue) continue;
       if (auto one = DescribeWindow(context, lifecycle, queue, window)) failing.push_back(*std::move(one));
     }
-    if (!failing.empty()) break;
+    if (!failing.empty() && queue.recent.failures.size() < kWindowsMax) break;
   }
   std::ranges::sort(failing, {}, &Failing::type);
   return failing;

@@ -10,7 +10,6 @@
 namespace penstock::broker::conditions {
 namespace {
 
-constexpr size_t kWindowsMax = 33;  // the queue's and those of 32 types
 constexpr size_t kFailedTasksKept = 8;
 constexpr uint64_t kSuccessesThatEndWindow = 50;
 // The counts of a window roll over once they cover both.

@@ -5,6 +5,9 @@
 
 namespace penstock::broker::conditions {
 
+// The queue's window, and those of 32 types.
+inline constexpr size_t kWindowsMax = 33;
+
 void NoteFailure(CoreContext& context, QueueState* queue, TypeId type, TaskId task);
 // Needed only while the queue has failure windows.
 void NoteSuccess(CoreContext& context, QueueState* queue, TypeId type);

@@ -35,11 +35,11 @@
 #include "broker/model/isolation.h"
 #include "broker/model/meter.h"
 #include "broker/model/precedence.h"
+#include "broker/model/queue_conditions.h"
 #include "broker/model/queue_times.h"
 #include "broker/model/task_stats.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
-#include "broker/model/queue_conditions.h"
 #include "broker/storage/history.h"
 
 namespace penstock::internal::v1 {
@@ -92,7 +92,7 @@ struct QueueState {
   std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
   conditions::Recent recent;
   bool has_stored_warnings = false;  // its record is of format 6, and may name tasks that get erased
-  uint64_t cache_generation = 0;  // see result_cache/README.md
+  uint64_t cache_generation = 0;     // see result_cache/README.md
   usage::QueueTotals totals;
   std::vector<quota::Account*> quotas;
   std::map<std::string, uint64_t> pinned = {};  // by release; see releases/counts.h

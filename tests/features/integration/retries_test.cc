@@ -196,8 +196,7 @@ TEST_F(RetriesTest, ATaskThatCouldOnlyExpireIsRefused) {
   EXPECT_THAT(Cli({"enqueue", "mail", "t", "--delay", "1h", "--expire-at", at}).err,
               HasSubstr("--expire-at: must be after the task's earliest run time, which is in 1h"));
   const TaskId task = Enqueue({.delay = absl::Minutes(5), .expire_time = soon});
-  EXPECT_THAT(Cli({"task", "update", task.ToString(), "--delay", "1h"}).err,
-              HasSubstr("--expire-at: must be after"));
+  EXPECT_THAT(Cli({"task", "update", task.ToString(), "--delay", "1h"}).err, HasSubstr("--expire-at: must be after"));
   EXPECT_EQ(Cli({"task", "update", task.ToString(), "--delay", "6m"}).code, 0);
 }
 

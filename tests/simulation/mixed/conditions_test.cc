@@ -97,6 +97,17 @@ TEST_F(ConditionsTest, DeadTasksAgeOutButRetryingOnesDoNot) {
   EXPECT_EQ(Failing(), "");
 }
 
+TEST_F(ConditionsTest, TheWholeQueueIsReportedIfMoreTypesFailThanAreTracked) {
+  for (int i = 0; i < 40; ++i) more_types_.push_back(fmt::format("t{}", i));
+  Connect(/*resume=*/false);
+  for (int i = 0; i < 120; ++i) Fail(Enqueue(fmt::format("type: 't{}'", i / 3)));
+  Advance(kMinute);
+  const std::vector<conditions::Failing> failing = GetQueue().conditions.failing;
+  ASSERT_EQ(failing.size(), 33);
+  EXPECT_EQ(failing[0].type, "");
+  EXPECT_EQ(failing[0].failed, 120);
+}
+
 TEST_F(ConditionsTest, APurgeEndsTheFinding) {
   FailNew(3);
   Advance(kMinute);

@@ -76,6 +76,7 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
     open.resume = resume;
     open.queues = {"q"};
     open.types = {{"t", 0, dead_hook_}};
+    for (const std::string& type : more_types_) open.types.push_back({type, 0, dead_hook_});
     open.concurrency = concurrency_;
     open.is_library = is_library_;
     open.lease = 12 * kHour;
@@ -147,6 +148,7 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
   uint32_t concurrency_ = 100;
   bool is_library_ = false;
   bool dead_hook_ = false;
+  std::vector<std::string> more_types_;
 
  private:
   void Receive(const Effects& effects) {

@@ -117,7 +117,8 @@ export function ErrorGroups({ of, queue, groupKey }: { of: Population; queue: st
   const loaded = list.data?.items.length ?? 0;
   const groups = useMemo(() => groupDead(list.data?.items.filter(includes) ?? []), [list.data]);
   const group = groups.find(({ key }) => key === groupKey);
-  if (!groupKey && !of.empty && groups.length === 0 && !list.more && !list.error) return null;
+  const awaited = total > 0 && !list.data;
+  if (!groupKey && !of.empty && groups.length === 0 && !awaited && !list.more && !list.error) return null;
   // The total of a dead-letter queue includes the tasks of all its sources.
   const exact = kind !== 'dead-lettered';
   const outdated = exact && list.data && !list.more && loaded !== total;
