@@ -50,7 +50,8 @@ def main() -> None:
             raise SystemExit(f"expected {queues} problems, got {status()}")
         print(f"{queues} queues, nobody asks      {share_of_core(broker, SECONDS, lambda: None):5.2f} % of a core")
         for interval in (15, 5, 2):
-            print(f"{queues} queues, a status per {interval:2} s {share_of_core(broker, interval, status):5.2f} % of a core")
+            share = share_of_core(broker, interval, status)
+            print(f"{queues} queues, a status per {interval:2} s {share:5.2f} % of a core")
 
 
 if __name__ == "__main__":

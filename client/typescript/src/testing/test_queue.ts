@@ -224,9 +224,9 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       return outcomes;
     };
     const get: Client['get'] = async (target) => toTask(await this.#task(selectorOf(target)), this.#codecs);
-    const watch: Client['watch'] = (target, options = {}) => {
-      checkOptions(options, ['signal']);
-      return this.#watch(selectorOf(target), options.signal);
+    const watch: Client['watch'] = (target, options?: { signal?: AbortSignal }) => {
+      checkOptions(options ?? {}, ['signal']);
+      return this.#watch(selectorOf(target), options?.signal);
     };
     const { outputs } = this.#store;
     const outputResponses: Client['outputResponses'] = async function* (request) {
