@@ -193,7 +193,7 @@ class UrlAndHeaders(InputCase):
         self.assertEqual(self.available(), 3)
         headers = {"Idempotency-Key": "order-8"}
         self.assertIn("requestId", self.invalid("Enqueue", request | {"requestId": "other"}, headers=headers))
-        self.assertIn("does not support", self.invalid("RunScheduleNow", {"name": "s"}, headers=headers))
+        self.assertIn("does not support", self.invalid("PauseSchedule", {"name": "s"}, headers=headers))
         self.b.web("GetQueue", {"name": self.queue}, headers=headers)
 
     def test_trace_context_reaches_tasks_without_their_own(self) -> None:

@@ -93,7 +93,7 @@ TEST_F(ConditionsTest, DeadTasksAgeOutButRetryingOnesDoNot) {
   Advance(2 * kMinute);
   EXPECT_EQ(GetQueue().conditions.failing.at(0).task, retrying);
   EXPECT_FALSE(GetQueue().conditions.has_recent_death);
-  Do(CancelTaskCommand{{}, retrying});
+  Do(CancelTaskCommand{{}, retrying, ""});
   EXPECT_EQ(Failing(), "");
 }
 
