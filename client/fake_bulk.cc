@@ -30,9 +30,7 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string&
   }
   RETURN_IF_ERROR(CheckBulkScope(spec));
   std::vector<TaskState> valid = StatesOf(spec.action);
-  const bool leaves_scheduled = spec.action == BulkAction::kRetry && spec.filter.states.empty();
   if (spec.filter.states.empty()) spec.filter.states = valid;
-  if (leaves_scheduled) std::erase(spec.filter.states, TaskState::kScheduled);
   if (spec.action == BulkAction::kDelete) valid.push_back(TaskState::kCompleted);
   for (TaskState state : spec.filter.states) {
     if (std::find(valid.begin(), valid.end(), state) == valid.end()) {
@@ -54,12 +52,6 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string&
   job.create_time = WallNow();
   job.end_time = job.create_time;
   job.seen = job.matched = tasks.size();
-  if (leaves_scheduled) {
-    TaskFilter scheduled = spec.filter;
-    scheduled.states = {TaskState::kScheduled};
-    ASSIGN_OR_RETURN(const std::vector<TaskId> left, find_(scheduled));
-    job.not_due = left.size();
-  }
   if (!spec.dry_run) {
     for (TaskId task : tasks) ++(change_(spec, task).ok() ? job.changed : job.skipped);
   }

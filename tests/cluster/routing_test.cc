@@ -171,12 +171,19 @@ TEST(MergingTest, PagesOfAnySizesGiveEveryQueueOnceAndInOrder) {
 }
 
 TEST(MergingTest, StatusAddsUpAndSaysWhoseProblemItIs) {
+  const auto add_problem = [](const char* cause, v1::GetStatusResponse* status) {
+    v1::Finding& finding = *status->add_findings();
+    finding.set_severity(v1::Finding::SEVERITY_PROBLEM);
+    finding.set_cause(cause);
+    status->set_problem_count(status->problem_count() + 1);
+  };
   v1::GetStatusResponse first;
-  first.mutable_broker()->add_problems("c is away");
+  add_problem("c is away", &first);
   first.mutable_totals()->set_available(2);
   first.add_queues()->set_name("calm");
   v1::GetStatusResponse second = first;
-  second.mutable_broker()->add_problems("slow");
+  add_problem("slow", &second);
+  second.set_problem_count(second.problem_count() + 7);  // beyond the limit of a response
   second.mutable_queues(0)->set_name("late");
   second.mutable_queues(0)->mutable_stats()->mutable_oldest_age()->set_seconds(5);
   v1::GetStatusRequest request;
@@ -186,6 +193,7 @@ TEST(MergingTest, StatusAddsUpAndSaysWhoseProblemItIs) {
   ASSERT_TRUE(Merge(request, {Answered(first), Answered(second), Answered(first)}, ThreePartitions(), &merged).ok());
   EXPECT_EQ(merged.totals().available(), 6u);
   EXPECT_THAT(merged.broker().problems(), ElementsAre("c is away", "partition 1: slow"));
+  EXPECT_EQ(merged.problem_count(), 9u);
   ASSERT_EQ(merged.queues_size(), 1);
   EXPECT_EQ(merged.queues(0).name(), "late");
 

@@ -55,12 +55,14 @@ void FillBroker(const Api& api, const StatusReply& status, const Pass* pass, v1:
 void FillQueues(const Api& api, const StatusReply& status, size_t most, const Pass* pass,
                 const findings::Verdict& verdict, v1::GetStatusResponse* out) {
   const Time now = api.context.WallNow();
-  std::vector<const QueueView*> queues;
+  // Problems first, then the longest wait. The views are in the order of their names.
+  using RankedQueue = std::tuple<bool, Time, const QueueView*>;
+  std::vector<RankedQueue> queues;
   const bool reads_all = Allows(pass, Right::kRead, kAllQueues);
   Rates rates = reads_all ? api.rates.OfAll() : Rates();
   for (const QueueView& queue : status.queues) {
     if (!reads_all && !Allows(pass, Right::kRead, queue.name)) continue;
-    queues.push_back(&queue);
+    queues.emplace_back(!verdict.queues_with_problems.contains(queue.id), queue.oldest_available, &queue);
     AddToTotals(queue, now, out->mutable_totals());
     if (reads_all) continue;
     const Rates own = api.rates.OfQueue(queue.id);
@@ -69,16 +71,13 @@ void FillQueues(const Api& api, const StatusReply& status, size_t most, const Pa
   out->set_queue_count(static_cast<int32_t>(queues.size()));
   out->mutable_totals()->set_enqueue_rate(rates.enqueue);
   out->mutable_totals()->set_finish_rate(rates.finish);
-  // The views are in the order of their names.
-  const auto order = [&](const QueueView* queue) {
-    return std::tuple(!verdict.queues_with_problems.contains(queue->id), queue->oldest_available, queue);
-  };
   most = std::min(queues.size(), most);
-  std::ranges::partial_sort(queues, queues.begin() + static_cast<ptrdiff_t>(most), {}, order);
+  std::ranges::partial_sort(queues, queues.begin() + static_cast<ptrdiff_t>(most));
   queues.resize(most);
   FillPage(
       queues, out->mutable_queues(),
-      [&](const QueueView* queue, v1::Queue* view) {
+      [&](const RankedQueue& ranked, v1::Queue* view) {
+        const QueueView* queue = std::get<const QueueView*>(ranked);
         ToProto(*queue, api.rates.OfQueue(queue->id), now, view);
         api.show_sqs(*queue, view);
       },

@@ -64,6 +64,7 @@ absl::Status TaskRemover::Remove(const FoundTask& task, EraseReply* report) {
   RETURN_IF_ERROR(RemoveFromCache(task, report));
   if (task.in_history) {
     history_.Remove(task.id);
+    context_.schedule_runs.Deleted(task.id);
   } else if (task.state == State::kCompleted) {
     env_.lifecycle.Forget(task.id, task.record, Lifecycle::Forgetting::kPurged);
   } else {
@@ -91,6 +92,10 @@ absl::Status TaskRemover::RemoveErrorOf(TaskId child, FoundTask* parent) {
   RETURN_IF_ERROR(ParseRecord(parent->record.workflow_summary(), &summary));
   bool changed = false;
   for (v1::Step& step : *summary.mutable_steps()) {
+    if (step.last_failure().task_id() == child.ToString()) {
+      step.clear_last_failure();
+      changed = true;
+    }
     if (!step.has_error() || step.task_id() != child.ToString()) continue;
     step.mutable_error()->set_message("the task was deleted");
     changed = true;

@@ -99,7 +99,10 @@ TEST_F(ConditionsTest, DeadTasksAgeOutButRetryingOnesDoNot) {
 
 TEST_F(ConditionsTest, TheWholeQueueIsReportedIfMoreTypesFailThanAreTracked) {
   for (int i = 0; i < 40; ++i) more_types_.push_back(fmt::format("t{}", i));
-  Connect(/*resume=*/false);
+  Restart();
+  SessionInput more_credit;
+  more_credit.credit = 100;
+  Send(more_credit);
   for (int i = 0; i < 120; ++i) Fail(Enqueue(fmt::format("type: 't{}'", i / 3)));
   Advance(kMinute);
   const std::vector<conditions::Failing> failing = GetQueue().conditions.failing;

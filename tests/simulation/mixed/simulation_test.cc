@@ -95,7 +95,7 @@ TEST_F(MixedSimulationTest, Standalone) {
                                        "dead task superseded",
                                        "retry parked",
                                        "route suspended",
-                                       "operator: dismiss",
+                                       "queue reported as failing",
                                        "error: interrupted",
                                        "hung task taken back",
                                        "dead hook called",

@@ -403,17 +403,6 @@ TEST(FakeClientTest, ABulkDeletionReachesCompletedTasksOnlyOnRequest) {
   EXPECT_EQ(FieldOf(client.Bulk().Start(spec).status()), "spec.filter");
 }
 
-TEST(FakeClientTest, ABulkRetryStartsScheduledTasksOnlyOnRequest) {
-  FakeClient client;
-  ASSERT_TRUE(client.Enqueue("mail", "a", "", {.delay = absl::Hours(1)}).ok());
-  BulkJobSpec spec{.action = BulkAction::kRetry, .filter = {.queue = "mail", .type = "a"}};
-  const BulkJobInfo job = client.Bulk().Start(spec).value();
-  EXPECT_EQ(job.changed, 0);
-  EXPECT_EQ(job.not_due, 1);
-  spec.filter.states = {TaskState::kScheduled};
-  EXPECT_EQ(client.Bulk().Start(spec).value().changed, 1);
-}
-
 TEST(FakeClientTest, SchedulesAreRememberedAndRunWhenTheTestSays) {
   FakeClient client;
   NewSchedule schedule;

@@ -311,7 +311,7 @@ TEST(ServerTest, DamageThatAScrubFindsIsToldInTheStatusAndTheBrokerGoesOn) {
   const std::string payload = RandomBytes(100'000);  // which does not become less in a file
   {
     auto server = Server::Start(options).value();
-    ASSERT_TRUE(Connect(*server)->Enqueue("q", "other", payload).ok());
+    ASSERT_TRUE(Connect(*server)->Enqueue("q", "other", payload, {.delay = absl::Hours(1)}).ok());
   }
   // The next start writes the log out to table files and compacts them. That has a life of its own, so that the
   // compaction is over before a bit is flipped.
