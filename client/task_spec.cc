@@ -437,7 +437,7 @@ std::vector<std::string> ApplyChange(const TaskChange& change, NewTask* task) {
   const auto set = [&](const char* field, const auto& to, auto* out) {
     if (!to) return;
     fields.emplace_back(field);
-    *out = *to;
+    *out = *to;  // NOLINT(bugprone-optional-value-conversion): most fields are not optional
   };
   set("queue", change.queue, &task->queue);
   set("payload", change.payload, &task->payload);

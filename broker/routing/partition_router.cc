@@ -250,7 +250,7 @@ void PartitionRouter::RunInAll(const Method& method, const Message& request, con
   gathered->answers.resize(partitions);
   gathered->missing = partitions;
   gathered->done = std::move(done);
-  for (uint8_t partition = 0; partition < partitions; ++partition) {
+  for (uint8_t partition = 0; partition < static_cast<uint8_t>(partitions); ++partition) {
     PartAnswer& answer = gathered->answers[partition];
     answer.response.reset(method.response->New());
     auto* const call = new OwnCall(caller, patience, [gathered, &answer](const absl::Status& status) {

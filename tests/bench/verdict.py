@@ -33,7 +33,8 @@ def main() -> None:
 
         def call(method: str, request: object) -> bytes:
             connection = http.client.HTTPConnection(urlsplit(url).netloc)
-            connection.request("POST", f"/penstock.v1.{method}", json.dumps(request), {"Content-Type": "application/json"})
+            headers = {"Content-Type": "application/json"}
+            connection.request("POST", f"/penstock.v1.{method}", json.dumps(request), headers)
             response = connection.getresponse()
             body = response.read()
             if response.status != 200:

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_FLOWS_JOURNALS_H_
 #define PENSTOCK_BROKER_CORE_FLOWS_JOURNALS_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_OUTPUT_STREAMS_H_
 #define PENSTOCK_BROKER_CORE_OUTPUT_STREAMS_H_
 
+#include <cstdint>
 #include <memory>
 #include <string>
 
