@@ -73,7 +73,7 @@ void CancelTask(Api& api, const v1::CancelTaskRequest& request, v1::CancelTaskRe
   });
 }
 
-absl::Status ShowPage(const TaskFilter& filter, TaskPage page, v1::ListTasksResponse* response) {
+absl::Status ShowPage(const TaskFilter& filter, TaskPage& page, v1::ListTasksResponse* response) {
   if (page.input_missing) {
     return BadField(FieldPath("filter.states"),
                     fmt::format("selects finished tasks, but this queue does not retain their payloads; run "
@@ -89,7 +89,7 @@ void ListTasks(Api& api, const v1::ListTasksRequest& request, v1::ListTasksRespo
   const absl::StatusOr<TaskListing> listing = ToListing(request, api.context.limits);
   if (!listing.ok()) return call.End(listing.status());
   const auto answer = [response, &call, filter = listing->filter](absl::StatusOr<TaskPage> page) {
-    call.End(page.ok() ? ShowPage(*filter, std::move(*page), response) : page.status());
+    call.End(page.ok() ? ShowPage(*filter, *page, response) : page.status());
   };
   TaskWalk::Start(TaskSourceOf(api.context), listing->filter, listing->from, listing->page_size, answer);
 }
