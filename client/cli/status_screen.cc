@@ -18,7 +18,7 @@
 namespace penstock::cli {
 namespace {
 
-// Problems are never left out to make room for notices, but many notices would push them off the screen.
+// More findings would push the first problems off the screen.
 constexpr int kNoticesShown = 10;
 constexpr uint64_t kProblemsShown = 30;
 

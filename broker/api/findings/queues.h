@@ -6,7 +6,7 @@
 
 namespace penstock::broker::findings {
 
-// REQUIRES: the caller may read the queue. The findings name nothing that the Queue message does not.
+// REQUIRES: the caller may read the queue.
 void AddQueueFindings(const QueueView& queue, Time now, Findings* findings);
 // Sets Queue.findings.
 void ShowQueueFindings(const QueueView& queue, Time now, v1::Queue* out);
