@@ -499,7 +499,11 @@ absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   const absl::Status admitted = enqueuer_.Admit(tasks, replaced);
   for (quota::Account* account : accounts) std::swap(account->tokens, account->derived_tokens);
   RETURN_IF_ERROR(admitted);
-  if (!replaced.empty()) cancel_(replaced, fmt::format("the next task of schedule {} is due", view.name));
+  if (!replaced.empty()) {
+    context_.schedule_runs.AttemptFailed(replaced, task.queue,
+                                         {"", "the run had not finished when the next one cancelled it", ""});
+    cancel_(replaced, fmt::format("the next task of schedule {} is due", view.name));
+  }
   const EnqueueResult made = enqueuer_.Add(tasks).front();
   if (made.duplicate) {
     return absl::AlreadyExistsError(

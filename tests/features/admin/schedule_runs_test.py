@@ -12,6 +12,7 @@ from harness.waiting import until
 FAILED: Json = {"failed": {"error": {"type": "Boom", "message": "it broke"}}}
 ERROR = "Boom: it broke"
 DELETED = "the task was deleted"
+OVERLAPPED = "the run had not finished when the next one cancelled it"
 FAILING = [("schedule-failing", "SEVERITY_PROBLEM")]
 
 
@@ -156,6 +157,19 @@ class Runs(AdminCase):
         self.assertEqual(self.runs("routed"), [("dead", ERROR)])
         self.assertIn(self.failure(tasks["flow"]), self.shown("flow")["lastRunError"])
         until(lambda: self.runs("purged") == [("cancelled", "")])
+
+    def test_runs_that_their_successors_keep_cancelling_are_a_problem(self):
+        self.with_clock()
+        self.schedule("s", overlap="OVERLAP_CANCEL_PREVIOUS")
+        for _ in range(3):
+            self.run_now()
+            self.assertEqual(self.found(), [])
+        self.run_now()
+        self.assertEqual(self.runs(), [("available", "")] + [("cancelled", OVERLAPPED)] * 3)
+        self.expect(FAILING)
+        self.assertRegex(self.found()[0]["cause"], f"^3 recent runs failed.*{OVERLAPPED}$")
+        self.take("c").complete()
+        self.expect([])
 
     def test_a_rejected_tick_is_a_problem(self):
         self.with_clock()
