@@ -58,11 +58,13 @@ void StatusFeed::OnReply(Reply reply) {
     return;
   }
   StatusReply all = std::exchange(parts_, {});
+  if (all.queues.empty()) all.queues.reserve(last_queue_count_);
   std::move(part->queues.begin(), part->queues.end(), std::back_inserter(all.queues));
   std::move(part->workers.begin(), part->workers.end(), std::back_inserter(all.workers));
   part->queues = std::move(all.queues);
   part->workers = std::move(all.workers);
   if (!part->more_queues && !part->more_workers) {
+    last_queue_count_ = part->queues.size();
     Finish(std::make_shared<const StatusReply>(std::move(*part)));
     return;
   }

@@ -39,6 +39,7 @@ class StatusFeed {
   Mutex mu_;
   bool asking_ ABSL_GUARDED_BY(mu_) = false;
   StatusReply parts_;                               // of the question under way; only its replies touch it
+  size_t last_queue_count_ = 0;                     // the capacity to reserve for the next answer
   std::vector<Done> asked_ ABSL_GUARDED_BY(mu_);    // wait for the question under way
   std::vector<Done> waiting_ ABSL_GUARDED_BY(mu_);  // wait for the next
   // Of GetRecent: its last question, and the answer or those who wait for it.

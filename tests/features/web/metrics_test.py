@@ -3,11 +3,13 @@
 
 import os
 import re
+import subprocess
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
 from harness.broker import Broker, Case
+from harness.paths import BIN
 from harness.scrape import scrape
 from harness.tiers import main, slow
 from harness.waiting import until
@@ -40,6 +42,21 @@ class Basics(Case):
         self.assertEqual(broker.web("GetStats")["total"]["completed"], "3")
         broker.web("DeleteQueue", {"name": "mail", "force": True})
         self.assertNotIn('"mail"', scrape(broker).text)
+
+    def test_findings_beyond_the_limits_are_counted(self) -> None:
+        broker = self.broker(dev=True)
+        for number in range(230):
+            broker.enqueue(f"q{number}")
+        broker.advance(120)
+        until(lambda: scrape(broker).values("finding", code="no-worker", subject="_other") == [30])
+        self.assertEqual(sum(scrape(broker).values("finding", code="no-worker")), 230)
+        status = broker.web("GetStatus")
+        self.assertEqual((status["problemCount"], len(status["findings"])), (230, 200))
+        shown = subprocess.run(
+            [BIN / "penstock", "--broker", f"127.0.0.1:{broker.grpc_port}", "status"], capture_output=True, text=True
+        )
+        self.assertEqual((shown.returncode, shown.stdout.count("[no-worker]")), (1, 30))
+        self.assertIn("not shown: 200 problems", shown.stdout)
 
     def test_calls_and_denied_follow_up_tasks(self) -> None:
         broker = self.broker(access=[{"who": ["ann"], "queues": ["q"], "rights": ["all"]}], dev=True)
