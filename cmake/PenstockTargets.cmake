@@ -25,6 +25,8 @@ if(PENSTOCK_WERROR)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(penstock_options INTERFACE -Wthread-safety)
+  # Clang 18 changed the mangling of some templates, such as a constructor of absl::Cord that Debian's library exports.
+  target_compile_options(penstock_options INTERFACE -fclang-abi-compat=17)
 elseif(PENSTOCK_UNITY)
   # It is for headers, and takes each source that a unity file includes for one.
   target_compile_options(penstock_options INTERFACE -Wno-subobject-linkage)
