@@ -262,7 +262,7 @@ void SimOperator::LookAtKeys(const std::string& queue) {
 
 void SimOperator::ChangeThrottle(ThrottleVerb verb) {
   static constexpr const char* kVerbs[] = {"throttle_create", "throttle_update", "", "throttle_delete"};
-  static constexpr const char* kPers[] = {"", "all", "queue", "type", "group", "key"};
+  static constexpr const char* kPerNames[] = {"", "all", "queue", "type", "group", "key"};
   ThrottleCommand command;
   command.verb = verb;
   command.name = random_.OneIn(2) ? "h1" : "h2";
@@ -294,7 +294,7 @@ void SimOperator::ChangeThrottle(ThrottleVerb verb) {
     line.queues = fmt::format("{}", fmt::join(*change->queues, ","));
     line.types = fmt::format("{}", fmt::join(*change->types, ","));
     line.group = change->groups->empty() ? "" : change->groups->front();
-    line.per = kPers[static_cast<size_t>(*change->per)];
+    line.per = kPerNames[static_cast<size_t>(*change->per)];
     line.n = *change->max_running;
     line.rate = change->rate->tasks;
     line.period = change->rate->period;

@@ -59,8 +59,8 @@ NewTask SimTaskMaker::Make(const std::string& queue, const Fixed* fixed, histche
   }
   if (fixed == nullptr) DrawUniqueKey(&task, line);
   if (world_.has(Feature::kFifoKeys) && random_.OneIn(2)) {
-    static constexpr std::string_view kFifoKeys[] = {"f1", "f2", "f3"};
-    task.key = kFifoKeys[random_.Below(3)];
+    static constexpr std::string_view kTaskKeys[] = {"f1", "f2", "f3"};
+    task.key = kTaskKeys[random_.Below(3)];
   }
   if (world_.has(Feature::kGroups) && random_.OneIn(2)) task.group = random_.OneIn(2) ? "g1" : "g2";
   if (world_.has(Feature::kShares)) task.group = random_.OneIn(4) ? "g2" : "g1";
