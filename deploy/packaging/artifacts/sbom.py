@@ -71,6 +71,15 @@ LICENSES = {
     "zlib": "Zlib",
 }
 
+# Advisories whose published range includes a version that we ship, although its source lacks the faulty code.
+# Source package and upstream version: advisory, and the reason. docs/operations/security.md lists those that apply.
+NOT_AFFECTED = {
+    ("grpc", "1.51.1"): {
+        "CVE-2023-1428": "The abort occurs in MetadataSizeLimitExceededEncoder, which 1.51.1 does not have. Its "
+        "HandleMetadataSizeLimitExceeded in hpack_parser.cc only clears the headers and fails the call.",
+    },
+}
+
 NOTICE = """\
 # Third-party software
 
@@ -132,6 +141,7 @@ def write_sbom(prefix: Path, kind: str, version: str, components: list[Component
         },
         "components": [_entry(component) for component in sorted(components)],
         "dependencies": [{"ref": "penstock", "dependsOn": sorted(component.purl for component in components)}],
+        "vulnerabilities": _inapplicable_advisories(components),
     }
     write(prefix / SBOM, json.dumps(document, indent=2) + "\n")
 
@@ -147,3 +157,24 @@ def _entry(component: Component) -> dict[str, object]:
         "licenses": [{"expression": component.license} if known else {"license": {"name": component.license}}],
         "externalReferences": [{"type": "source-distribution", "url": component.source_url}],
     }
+
+
+def _inapplicable_advisories(components: list[Component]) -> list[dict[str, object]]:
+    entries: list[dict[str, object]] = []
+    for (project, version), advisories in NOT_AFFECTED.items():
+        affects = [
+            {"ref": component.purl}
+            for component in sorted(components)
+            if component.project == project and component.version.startswith(f"{version}-")
+        ]
+        entries += [
+            {
+                "id": advisory,
+                "source": {"name": "NVD", "url": f"https://nvd.nist.gov/vuln/detail/{advisory}"},
+                "analysis": {"state": "not_affected", "justification": "code_not_present", "detail": reason},
+                "affects": affects,
+            }
+            for advisory, reason in advisories.items()
+            if affects
+        ]
+    return entries

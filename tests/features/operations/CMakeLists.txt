@@ -1,4 +1,4 @@
-foreach(name access base64 hangup print_config restore task_details)
+foreach(name access base64 hangup oversized_headers print_config restore task_details)
   penstock_check(operations_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py FILTER unittest BUILDS programs
     REQUIRES python-grpc)
 endforeach()

@@ -120,6 +120,14 @@ class Contents(unittest.TestCase):
                 for reference in re.findall(r"/usr/share/(common-licenses/[\w.-]*\w)", text):
                     self.assertTrue((share / "licenses" / reference).is_file(), f"{name} refers to {reference}")
 
+    def test_the_sboms_say_that_cve_2023_1428_does_not_affect_grpc(self) -> None:
+        for pattern in ("*64.cdx.json", "*.oci.cdx.json", "*.relay-oci.cdx.json"):
+            sbom = json.loads(artifact(pattern).read_bytes())
+            (advisory,) = sbom["vulnerabilities"]
+            self.assertEqual((advisory["id"], advisory["analysis"]["state"]), ("CVE-2023-1428", "not_affected"))
+            names = {entry["bom-ref"]: entry["name"] for entry in sbom["components"]}
+            self.assertIn("libgrpc29", [names[affected["ref"]] for affected in advisory["affects"]])
+
     def test_official_tools_accept_the_sboms_and_the_wheel_tag(self) -> None:
         tools = SOURCE / "build/artifact-tools/bin"
         if not (tools / "pip").exists():
