@@ -8,6 +8,7 @@ import h2.config
 import h2.connection
 import h2.events
 import h2.exceptions
+
 from harness.broker import Case
 from harness.tiers import main
 from harness.waiting import LIMIT
