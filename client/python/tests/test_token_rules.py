@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import base64
+import json
+import os
 import threading
+import time
 from typing import Any
 
 import pytest
@@ -11,6 +15,7 @@ import pytest
 from penstock import Client, Tls, Worker, errors
 from penstock._route import Route, is_loopback
 from penstock._token import Token
+from penstock._token_function import TokenFunction, _lifetime_of
 from penstock.testing import TestBroker
 from worker_support import PATIENCE
 
@@ -43,16 +48,91 @@ def test_a_remote_leader_is_reached_through_a_follower() -> None:
         assert (route.turn.address, route.turn.forward) == ("localhost:7420", (("penstock-forward", "1"),))
 
 
-def test_concurrent_calls_share_one_invocation_until_its_value_is_old(monkeypatch: pytest.MonkeyPatch) -> None:
-    now, release, values = [100.0], threading.Event(), iter("ab")
-    monkeypatch.setattr("penstock._token.monotonic", lambda: now[0])
-    token = Token(lambda: next(values) if release.wait(PATIENCE) else "")
-    assert token.renewal() is token.renewal() is not None
+def jwt(**claims: Any) -> str:
+    return f"e30.{base64.urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip('=')}.signature"
+
+
+@pytest.fixture
+def now(monkeypatch: pytest.MonkeyPatch) -> list[float]:
+    clock = [0.0]
+    monkeypatch.setattr("penstock._token_function.monotonic", lambda: clock[0])
+    monkeypatch.setattr("penstock._token_function.wall_time", lambda: clock[0])
+    monkeypatch.setattr("penstock._token_function._timer.call_at", lambda moment, function: None)
+    return clock
+
+
+def test_a_jwt_is_shared_and_renewed_in_the_background(now: list[float], caplog: pytest.LogCaptureFixture) -> None:
+    first, second, turn = jwt(exp=300), jwt(exp=600), threading.Semaphore(0)
+    results: list[str | Exception] = [first, OSError("offline"), second]
+
+    def fetch() -> str:
+        assert turn.acquire(timeout=PATIENCE)
+        if isinstance(result := results.pop(0), Exception):
+            raise result
+        return result
+
+    function = TokenFunction(fetch)
+
+    def finish() -> None:
+        renewal = function._renewals[os.getpid()]
+        turn.release()
+        renewal.result(PATIENCE)
+
+    assert function.renewal() is function.renewal() is not None
+    finish()
+    for now[0], is_due, token in ((149, False, first), (151, True, first), (200, False, first), (225, True, second)):
+        assert function.renewal() is None
+        assert bool(function._renewals) == is_due
+        if is_due:
+            finish()
+        assert function.token == token
+    assert caplog.messages == ["the token function failed: OSError: offline; retrying in the background"]
+
+
+def test_the_lifetime_of_a_token(now: list[float]) -> None:
+    now[0] = 1000.0
+    assert [_lifetime_of(jwt(exp=1300, iat=900)), _lifetime_of(jwt(exp=2300, iat=2000))] == [300, 300]
+    for unknown in ("pst_a", "a.b.c", "e30.W10.c", jwt(), jwt(exp="1300"), jwt(exp=999), jwt(exp=10**400)):
+        assert _lifetime_of(unknown) == 60
+
+
+def test_a_function_that_hangs_is_reported_and_called_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("penstock._token_function._INTERVAL", 0.0)
+    monkeypatch.setattr("penstock._token_function._TIMEOUT", 0.01)
+    entered, release = threading.Event(), threading.Event()
+
+    def fetch() -> str:
+        if not entered.is_set():
+            entered.set()
+            release.wait(PATIENCE)
+        return "secret"
+
+    token = Token(fetch)
+    with pytest.raises(errors.Unauthenticated, match="did not return within"):
+        token.renew(time.monotonic() + PATIENCE, lambda: False)
+    assert entered.wait(PATIENCE)
+    monkeypatch.setattr("penstock._token_function._TIMEOUT", PATIENCE)
+    token.renew(time.monotonic() + PATIENCE, lambda: False)
     release.set()
-    for moment, expected in ((100.0, "a"), (100.9, "a"), (101.1, "b")):
-        now[0] = moment
-        token.renew(200, lambda: False)
-        assert token.metadata() == (("authorization", f"Bearer {expected}"),)
+    assert token.metadata() == (("authorization", "Bearer secret"),)
+
+
+def test_a_worker_and_its_client_share_one_token(penstock_broker: TestBroker) -> None:
+    invocations = 0
+
+    def fetch() -> str:
+        nonlocal invocations
+        invocations += 1
+        return jwt(exp=time.time() + 3600)
+
+    worker = Worker(queues=["q"], token=fetch)
+    task = worker.task("t")(lambda: "done")
+    worker.start()
+    try:
+        assert Client().wait(task.enqueue(), timeout=PATIENCE) == "done"
+    finally:
+        worker.stop()
+    assert invocations == 1
 
 
 def test_a_slow_function_blocks_no_loop_and_no_call_beyond_its_deadline(penstock_broker: TestBroker) -> None:

@@ -67,9 +67,11 @@ class Connection(CeleryCase):
         with self.assertRaisesRegex(OperationalError, "sealed"):
             shop.record.delay("x")
         token.side_effect, token.return_value = None, "web"
+        token.reset_mock()
         shop.record.delay("x")
         with self.app.connection_for_write() as connection:
             connection.connect()
+            token.assert_called_once()  # all connections share its token
             self.assertIn("<function>", json.dumps(connection.info()))  # as for `celery inspect stats`
 
     def test_a_broker_that_is_down_is_skipped(self):

@@ -20,7 +20,7 @@ from penstock import _backoff, _fork, _intercept, _protocol, _timer, _token
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._gevent import start_daemon
-from penstock._status import WrongPort, in_doubt, is_not_taken, is_refused_for_now
+from penstock._status import TokenExpired, WrongPort, in_doubt, is_not_taken, is_refused_for_now
 from penstock.errors import (
     Cancelled,
     DeadlineExceeded,
@@ -28,6 +28,7 @@ from penstock.errors import (
     FailedPrecondition,
     InvalidArgument,
     PermissionDenied,
+    Unauthenticated,
     Unavailable,
 )
 
@@ -163,7 +164,17 @@ class Calls:
 class Attempts:
     """Whether and when a call is made again."""
 
-    __slots__ = ("_calls", "_deadline", "_failures", "_first_way", "_gives_up", "_in_doubt", "_method", "_refusal")
+    __slots__ = (
+        "_calls",
+        "_deadline",
+        "_failures",
+        "_first_way",
+        "_gives_up",
+        "_in_doubt",
+        "_method",
+        "_refusal",
+        "_rejected",
+    )
 
     def __init__(self, calls: Calls, method: Method[Any], deadline: float, gives_up: GivesUp | None) -> None:
         self._calls = calls
@@ -174,6 +185,7 @@ class Attempts:
         self._first_way: Way | None = None
         self._in_doubt = False  # an attempt may have reached the broker, and got no answer
         self._refusal: Error | None = None  # the last answer, if the broker was busy
+        self._rejected = False  # an attempt had a token that the broker did not accept
         with calls.lock:
             calls.budget.on_call()
 
@@ -187,6 +199,9 @@ class Attempts:
             raise in_doubt(error)
         if isinstance(error, WrongPort):
             raise error
+        if isinstance(error, Unauthenticated) and self._calls.connection.token.function and not self._rejected:
+            self._rejected = True
+            return monotonic()  # nothing was done, and the function may have a newer token
         refused = is_refused_for_now(error)
         not_taken = is_not_taken(error)
         away = not_taken or (isinstance(error, Unavailable) and not self._method.once)
@@ -199,8 +214,9 @@ class Attempts:
             raise error
         self._refusal = error if refused else None
         self._failures += 1
-        # A follower that is first in the list is nothing to warn of.
-        if away and (not not_taken or connection.tried_all(self._first_way)) and connection.is_news(way):
+        # An expired token, or a follower that is first in the list, is nothing to warn of.
+        routine = isinstance(error, TokenExpired) or (not_taken and not connection.tried_all(self._first_way))
+        if away and not routine and connection.is_news(way):
             _log.warning("%s; retrying until the call times out", error)
         pause = _backoff.pause(self._failures)
         again = monotonic() + (error.retry_after or 0.0) + (connection.pause(pause) if away else pause)

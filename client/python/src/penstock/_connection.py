@@ -148,8 +148,8 @@ class Connection:
                 f"{way.turn.address} speaks HTTP/1.1, not gRPC, and may be the dashboard's port; "
                 "set the endpoint to the broker's grpc.address (port 7420 by default)"
             )
-        if isinstance(error, Unauthenticated) or (isinstance(error, Unavailable) and not error._not_sent):
-            self.token.expire()
+        if isinstance(error, Unauthenticated) and self.token.function is not None:
+            self.token.function.discard()
         if isinstance(error, Unavailable):
             leader = error.leader if isinstance(error, NotTaken) else None
             # gRPC reconnects by itself, but with the old certificates and timeout, and after a failed DNS lookup it

@@ -32,7 +32,7 @@ from penstock._metrics import Snapshot
 from penstock._outcome import Limits, Outcome, clean
 from penstock._output.sender import OutputSender
 from penstock._proto import worker_service_pb2 as pb
-from penstock._status import WrongPort
+from penstock._status import TokenExpired, WrongPort
 from penstock._times import to_timedelta
 from penstock._token import TokenUnavailable
 from penstock._transport.standard import Duplex
@@ -59,6 +59,7 @@ _GOODBYE = 2.0
 _WAIT_SLICE = 0.1
 _SCRAPE_WAIT = 0.25
 _PREDECESSOR_WAIT = 2.0
+_TOKEN_CHECK = 1.0
 # How long it waits for a welcome. A connection that lives says nothing of who is behind it.
 _WELCOME = 30.0
 # The configuration of the worker or the broker has to change before a hello can succeed.
@@ -124,6 +125,14 @@ class Session:
         """The first hello waits briefly for `after`."""
         self._predecessor = after
         self._thread.start()
+        self._refresh_token()
+
+    def _refresh_token(self) -> None:
+        """Keeps a valid token ready: a reconnect that waits for the function may outlast the session's grace."""
+        function = self._connection.token.function
+        if function is not None and not self._connection.closed:
+            function.refresh()
+            _timer.call_at(monotonic() + _TOKEN_CHECK, self._refresh_token)
 
     # The stream.
 
@@ -375,7 +384,8 @@ class Session:
             elif not (forked or self._closing):
                 pause = self._connection.pause(pause)
                 reason = str(error or "the broker ended the stream")
-                self._log_once(logging.WARNING, "disconnected broker=%s reason=%r; reconnecting", self._address, reason)
+                level = logging.DEBUG if isinstance(error, TokenExpired) else logging.WARNING
+                self._log_once(level, "disconnected broker=%s reason=%r; reconnecting", self._address, reason)
             self._changed.notify_all()
         self._cancel(cancels)
         return pause

@@ -42,6 +42,10 @@ class WrongPort(errors.Unavailable):
     _not_sent = True
 
 
+class TokenExpired(errors.Unavailable):
+    """The broker has ended a stream or a wait because its token expired, which is routine."""
+
+
 class OtherPartition(errors.FailedPrecondition):
     """A stream for one partition of a cluster got a task of another one."""
 
@@ -52,6 +56,7 @@ class OtherPartition(errors.FailedPrecondition):
 def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.Error:
     """`details` are google.protobuf.Any of any pool."""
     field = limit = retry_after = leader = partitions = None
+    expired = False
     for detail in details:
         kind = detail.type_url.rpartition("/")[2]
         if kind == "google.rpc.BadRequest":
@@ -65,6 +70,8 @@ def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.E
                 leader = info.metadata.get("leader", "")
             elif info.reason == "OTHER_PARTITION":
                 partitions = info.metadata.get("partitions", "")
+            elif info.reason == "TOKEN_EXPIRED":
+                expired = True
         elif kind == "google.rpc.RetryInfo":
             delay = details_pb.RetryInfo.FromString(detail.value).retry_delay
             retry_after = delay.seconds + delay.nanos / 1e9
@@ -73,6 +80,8 @@ def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.E
         refusal = NotTaken(message)
         refusal.leader = leader
         return refusal
+    if made is errors.Unavailable and expired:
+        return TokenExpired(message)
     if made is errors.FailedPrecondition and partitions is not None:
         elsewhere = OtherPartition(message)
         elsewhere.partitions = partitions

@@ -130,6 +130,7 @@ class Stream[T]:
 
     async def _next(self) -> list[T]:
         first_way: Way | None = None
+        rejected = False
         while not self._over and not self._closed.is_set():
             if _intercept.current is not None:
                 value, self._over = self._read(await self._intercepted(_intercept.current), False)
@@ -174,6 +175,9 @@ class Stream[T]:
             self._call = None
             if self._closed.is_set():
                 break
+            was_rejected, rejected = rejected, isinstance(error, Unauthenticated)
+            if rejected and not was_rejected and self._connection.token.function is not None:
+                continue  # the function may have a newer token
             lost = isinstance(error, Unavailable) or error.code == "CANCELLED"
             # All readers reconnect at once after an outage, which can overload the broker.
             lost = lost or (self._heard_before and is_refused_for_now(error))

@@ -4,21 +4,20 @@ from __future__ import annotations
 
 import codecs
 import contextlib
+import functools
 import inspect
-import math
 import os
 import re
 import string
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future
 
 from penstock._clock import monotonic
-from penstock._gevent import start_daemon
+from penstock._token_function import Renewal, TokenFunction, describe
 from penstock.errors import Cancelled, DeadlineExceeded, InvalidArgument, Unauthenticated
 
 FilePath = str | os.PathLike[str]
-TokenOption = str | Callable[[], str] | None
+TokenOption = str | Callable[[], str] | TokenFunction | None
 Metadata = tuple[tuple[str, str], ...]
 
 _TOKEN = re.compile(r"[!-~]{1,14336}")
@@ -27,7 +26,7 @@ _RULE = "1 to 14,336 visible ASCII characters"
 _USUAL = re.compile(r"\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*")
 # A longer file is something else, and is not read to its end.
 _FILE_BYTES = 32 << 10
-# How long a reading of the file or a value of the function counts, in seconds.
+# How long a reading of the file counts, in seconds.
 _FRESH = 1.0
 _POLL = 0.1
 TOO_SLOW = "timed out waiting for the token function"
@@ -43,7 +42,7 @@ class Token:
     Any thread may use it. It has no lock, which a fork could leave locked: at worst two threads read the file.
     """
 
-    __slots__ = ("_file", "_metadata", "_read_at", "_renewals", "function")
+    __slots__ = ("_file", "_metadata", "_read_at", "function")
 
     def __init__(self, token: TokenOption = None, file: FilePath | None = None) -> None:
         if token is not None and file is not None:
@@ -55,12 +54,13 @@ class Token:
         self._file: str | None = None
         self._metadata: Metadata | None = None
         self._read_at = monotonic()
-        self.function: Callable[[], str] | None = None
-        self._renewals: dict[int, Future[BaseException | None]] = {}  # by process id, as a fork inherits no thread
+        self.function: TokenFunction | None = None
         if inspect.iscoroutinefunction(token):
             raise InvalidArgument("token: must be a plain function, which is called on its own thread", field="token")
-        if callable(token):
-            self.function, self._read_at = token, -math.inf
+        if isinstance(token, TokenFunction):  # shared with another Token
+            self.function = token
+        elif callable(token):
+            self.function = TokenFunction(functools.partial(_checked_value, token))
         elif file is not None:
             self._metadata = _read(os.fspath(file), file_field)
             self._file = os.path.abspath(file)  # the process may change its folder
@@ -78,6 +78,9 @@ class Token:
 
         With a function, this is its last value, so await `renew` or `renewal` first.
         """
+        if self.function is not None:
+            token = self.function.token
+            return None if token is None else _bearer(token)
         if self._file is not None and (fresh or monotonic() - self._read_at > _FRESH):
             self._read_at = monotonic()
             # Somebody may be replacing the file just now, and the last token is better than none.
@@ -85,39 +88,9 @@ class Token:
                 self._metadata = _read(self._file, "token_file")
         return self._metadata
 
-    def expire(self) -> None:
-        """The broker may have ended a call because the function's last value has expired."""
-        if self.function is not None:
-            self._read_at = -math.inf
-
-    def renewal(self) -> Future[BaseException | None] | None:
+    def renewal(self) -> Renewal | None:
         """None if `metadata` is current. Otherwise the future of the function's shared invocation, with any error."""
-        if self.function is None or monotonic() - self._read_at <= _FRESH:
-            return None
-        function, pid, created = self.function, os.getpid(), Future[BaseException | None]()
-        if (renewal := self._renewals.setdefault(pid, created)) is not created:
-            return renewal
-
-        def invoke() -> None:
-            error = self._invoke(function)
-            del self._renewals[pid]
-            renewal.set_result(error)
-
-        try:
-            start_daemon("penstock-token", invoke)
-        except RuntimeError:  # Python starts no thread during shutdown
-            invoke()
-        return renewal
-
-    def _invoke(self, function: Callable[[], str]) -> BaseException | None:
-        try:
-            value = function()
-        except BaseException as error:
-            return error
-        if not isinstance(value, str) or (metadata := _metadata_of(value)) is None:
-            return ValueError(f"it must return a str of {_RULE}")
-        self._metadata, self._read_at = metadata, monotonic()
-        return None
+        return None if self.function is None else self.function.renewal()
 
     def renew(self, deadline: float, is_closed: Callable[[], bool]) -> None:
         """Blocks until `metadata` is current."""
@@ -135,15 +108,31 @@ class Token:
 
 
 def unavailable(cause: BaseException) -> TokenUnavailable:
-    error = TokenUnavailable(f"the token function failed: {type(cause).__qualname__}: {cause}")
+    error = TokenUnavailable(describe(cause))
     error.__cause__ = cause
     return error
 
 
+def _checked_value(function: Callable[[], object]) -> str:
+    value = function()
+    if not isinstance(value, str) or (token := _token_in(value)) is None:
+        raise ValueError(f"it must return a str of {_RULE}")
+    return token
+
+
+def _token_in(text: str) -> str | None:
+    token = text.removeprefix("\ufeff").strip(string.whitespace)
+    return token if _TOKEN.fullmatch(token) else None
+
+
+def _bearer(token: str) -> Metadata:
+    return (("authorization", f"Bearer {token}"),)
+
+
 def _metadata_of(text: str) -> Metadata | None:
     """None: it is no token."""
-    token = text.removeprefix("\ufeff").strip(string.whitespace)
-    return (("authorization", f"Bearer {token}"),) if _TOKEN.fullmatch(token) else None
+    token = _token_in(text)
+    return None if token is None else _bearer(token)
 
 
 def _read(path: str, field: str) -> Metadata:

@@ -97,6 +97,8 @@ class Worker(Handlers):
         self.queues = list(queues)
         # Without these options the environment counts, as it is when the worker starts.
         self._token = None if token is None and token_file is None else Token(token, token_file)
+        if self._token is not None and self._token.function is not None:
+            token = self._token.function  # the worker's clients share its cached token
         if client is None and (endpoint or tls is not None or self._token):
             client = Client(endpoint, tls=tls, token=token, token_file=token_file)
         elif endpoint or self._token:

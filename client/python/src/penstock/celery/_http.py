@@ -19,6 +19,7 @@ from penstock import _protocol
 from penstock._backoff import pause
 from penstock._clock import monotonic
 from penstock._token import Token, TokenUnavailable
+from penstock._token_function import TokenFunction
 from penstock.celery._response import Response, read_response
 from penstock.celery._settings import DEFAULT_PORT, Settings
 from penstock.celery._threads import is_readable
@@ -32,6 +33,8 @@ _IDLE_SECONDS = 60
 # The index of the address that new connections use.
 _preferred: dict[Settings, int] = {}
 _protocol_checked: set[Settings] = set()
+# All connections share one cached token.
+_token_functions: dict[Settings, TokenFunction] = {}
 
 
 class BrokerError(OperationalError):
@@ -54,6 +57,8 @@ class Http:
         self._socket: socket.socket | None = None
         self._settings = settings
         self._token = Token(settings.token, settings.token_file)
+        if self._token.function is not None:
+            self._token.function = _token_functions.setdefault(settings, self._token.function)
         self._index = 0
         self._pid = 0
         self._last_use = 0.0
@@ -117,8 +122,19 @@ class Http:
                 raise BrokerUnavailable(str(error)) from None
 
     def _call_once(self, method: str, content_type: str, body: bytes, wait: float) -> bytes:
-        if self._token.function is not None:
-            self._renew_token()
+        if (function := self._token.function) is None:
+            return self._send(method, content_type, body, wait)
+        self._renew_token()
+        try:
+            return self._send(method, content_type, body, wait)
+        except BrokerError as error:
+            if error.code != "unauthenticated":
+                raise
+        function.discard()  # nothing was done, and the function may have a newer token
+        self._renew_token()
+        return self._send(method, content_type, body, wait)
+
+    def _send(self, method: str, content_type: str, body: bytes, wait: float) -> bytes:
         try:
             try:
                 response = self._exchange(method, content_type, body, wait)
@@ -128,7 +144,6 @@ class Http:
                 raise self._error_of(response)
         except BaseException as error:  # includes time limits, after which the response would be left unread
             self.close()
-            self._token.expire()
             if isinstance(error, BrokerUnavailable) and not self._interrupted:
                 _preferred[self._settings] = (self._index + 1) % len(self._settings.addresses)
             raise
