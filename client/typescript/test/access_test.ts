@@ -11,6 +11,7 @@ import { Channel } from '../src/rpc/channel';
 import { toEndpoints } from '../src/rpc/endpoint';
 import { NotLeader } from '../src/rpc/status';
 import { findToken, protectToken, Token } from '../src/rpc/token';
+import { TokenFunction } from '../src/rpc/token_function';
 import { TestBroker } from '../src/testing';
 import { forever, latch, until } from './worker_setup';
 
@@ -176,6 +177,35 @@ test('concurrent calls share one invocation of the token function', async () => 
   assert.deepEqual([invocations, token.current()], [1, tokens.ann]);
 });
 
+test('a JWT is reused, and renewed in the background after half of its lifetime', async () => {
+  const jwt = (id: number): string => {
+    const iat = 4e9 + id;
+    return `e30.${Buffer.from(JSON.stringify({ iat, exp: iat + 300 })).toString('base64url')}.signature`;
+  };
+  let [now, invocations] = [0, 0];
+  const failures: string[] = [];
+  const token = new TokenFunction(
+    () => (++invocations === 2 ? Promise.reject(new Error('offline')) : Promise.resolve(jwt(invocations))),
+    { failed: (reason) => void failures.push(reason) },
+    () => now,
+  );
+  await token.renew();
+  for (const [seconds, expected, id] of [
+    [149, 1, 1],
+    [151, 2, 1],
+    [200, 2, 1],
+    [225, 3, 3],
+  ] as const) {
+    now = seconds * 1000;
+    assert.equal(token.renew(), undefined);
+    await new Promise(setImmediate);
+    assert.deepEqual([invocations, token.token], [expected, jwt(id)]);
+  }
+  assert.deepEqual(failures, ['the token function failed: offline']);
+  now += 291_000;
+  assert.notEqual(token.renew(), undefined);
+});
+
 test('a token function that hangs or returns no token fails only the call', async () => {
   await using broker = await guardedBroker();
   const { endpoint } = broker;
@@ -190,13 +220,12 @@ test('a token function that hangs or returns no token fails only the call', asyn
   }
 });
 
-test('the error of a token function fails the start of a worker, and is retried later', async () => {
+test('the error of a token function fails the start of a worker, but not its reconnect', async () => {
   await using broker = await guardedBroker();
-  const lines: string[] = [];
   let available = false;
   const token = (): Promise<string> =>
     available ? Promise.resolve(tokens.ann) : Promise.reject(new Error('vault is down'));
-  const options = { endpoint: broker.endpoint, queues: ['mail'], token, log: (line: string) => void lines.push(line) };
+  const options = { endpoint: broker.endpoint, queues: ['mail'], token, log: () => undefined };
   await assert.rejects(new Worker(options).handle('greet', String).run(), {
     code: 'UNAUTHENTICATED',
     message: /vault is down/,
@@ -208,8 +237,6 @@ test('the error of a token function fails the start of a worker, and is retried 
   available = false;
   await broker.stop();
   await broker.restart();
-  await until(() => lines.some((line) => line.includes('vault is down; retrying')));
-  available = true;
-  await using client = new Client({ endpoint: broker.endpoint, token });
+  await using client = new Client({ endpoint: broker.endpoint, token: tokens.ann });
   assert.equal((await client.fetch({ queue: 'mail', type: 'greet' })).value, 'hello');
 });

@@ -10,7 +10,7 @@ import { ProtocolCheck } from './protocol';
 import { Route, type Turn } from './route';
 import { endedEarly, NotLeader } from './status';
 import type { Stream, StreamEvents } from './stream';
-import type { Token } from './token';
+import { TokenReplaced, type TokenFunction } from './token_function';
 
 /** So many links are kept to leaders that are not in the list. */
 const detoursMax = 4;
@@ -88,18 +88,22 @@ export class Channel {
 
   /** Begins a call. Only while there is a connection. The route moves on if it ends with UNAVAILABLE. */
   open(path: string, events: StreamEvents, timeout?: number): Stream {
-    const { token } = this.options;
-    return token?.isFunction
-      ? this.openWithFunction(token, path, events, timeout)
-      : this.openNow(path, events, timeout);
+    const token = this.options.token?.function;
+    return token ? this.openWithFunction(token, path, events, timeout) : this.openNow(path, events, timeout);
   }
 
-  private openWithFunction(token: Token, path: string, events: StreamEvents, timeout: number | undefined): Stream {
+  private openWithFunction(
+    token: TokenFunction,
+    path: string,
+    events: StreamEvents,
+    timeout: number | undefined,
+  ): Stream {
     const open = (): Stream => {
-      const used = token.current();
+      const { token: used, isReused } = token;
       const end = (error: PenstockError | undefined): void => {
-        if (error?.code === 'UNAVAILABLE' || error?.code === 'UNAUTHENTICATED') token.distrust(used);
-        events.end(error);
+        if (error?.code !== 'UNAUTHENTICATED') return events.end(error);
+        token.discard(used);
+        events.end(isReused ? new TokenReplaced(error) : error);
       };
       return this.openNow(path, { ...events, end }, timeout);
     };

@@ -40,6 +40,13 @@ export class NotLeader extends PenstockError {
   }
 }
 
+/** The broker has ended a stream or a wait because its token expired, which is routine. */
+export class TokenExpired extends PenstockError {
+  constructor(message: string) {
+    super('UNAVAILABLE', message);
+  }
+}
+
 /** A stream for one partition got a task of another one. What was not answered on it was not taken. */
 export class OtherPartition extends PenstockError {
   constructor(
@@ -51,7 +58,7 @@ export class OtherPartition extends PenstockError {
   }
 }
 
-type Details = ErrorDetails & { leader?: string; partitions?: string };
+type Details = ErrorDetails & { leader?: string; partitions?: string; tokenExpired?: true };
 
 function readDetails(details: readonly Any[]): Details {
   const found: Details = {};
@@ -63,6 +70,7 @@ function readDetails(details: readonly Any[]): Details {
       const { reason, metadata } = decodeErrorInfo(reader, value.length);
       found.limit = metadata['limit'];
       if (reason === 'NOT_LEADER') found.leader = metadata['leader'] ?? '';
+      if (reason === 'TOKEN_EXPIRED') found.tokenExpired = true;
       if (reason === 'OTHER_PARTITION') found.partitions = metadata['partitions'] ?? '';
     } else if (typeUrl.endsWith('/google.rpc.RetryInfo')) {
       found.retryAfter = decodeRetryInfo(reader, value.length).retryDelay ?? 0;
@@ -74,6 +82,7 @@ function readDetails(details: readonly Any[]): Details {
 export function statusError(code: number, message: string, details: readonly Any[]): PenstockError {
   const known = readDetails(details);
   if (codes[code] === 'UNAVAILABLE' && known.leader !== undefined) return new NotLeader(message, known.leader);
+  if (codes[code] === 'UNAVAILABLE' && known.tokenExpired) return new TokenExpired(message);
   if (known.partitions !== undefined) return new OtherPartition(message, known.partitions);
   let text = message;
   if (codes[code] === 'UNIMPLEMENTED' && text === '') {

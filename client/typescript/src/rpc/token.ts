@@ -1,15 +1,15 @@
 // The token that a client or worker shows the broker.
 import { closeSync, openSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { invalidField, PenstockError } from '../errors';
-import { clearTimeout, setTimeout } from '../timers';
+import { invalidField } from '../errors';
 import { isLoopback, type Endpoint } from './endpoint';
 import { elapsed } from './pause';
+import { TokenError, TokenFunction, type TokenListener } from './token_function';
 
 export interface TokenOptions {
   /**
-   * For a broker with an access file: the token, or a function that returns the current one. The function's value is
-   * reused for up to 1 s. Default: the file in `PENSTOCK_TOKEN_FILE`, or else `PENSTOCK_TOKEN`.
+   * For a broker with an access file: the token, or a function that fetches one. The function's value is cached, and
+   * renewed before it expires. Default: the file in `PENSTOCK_TOKEN_FILE`, or else `PENSTOCK_TOKEN`.
    */
   token?: string | (() => string | PromiseLike<string>) | undefined;
   /** Instead of `token`: a file that holds it, and that may be replaced while the program runs. */
@@ -20,17 +20,10 @@ export interface TokenOptions {
 export interface TokenSource {
   token: string;
   file: string | undefined;
-  /** The application's function. `token` is empty until it has returned. */
+  /** The application's function. `token` is empty then. */
   request?: (() => unknown) | undefined;
   /** The connections have no TLS, and the application has not chosen that. */
   loopbackOnly?: boolean;
-}
-
-/** The token function has failed, so the call was not sent. */
-export class TokenError extends PenstockError {
-  constructor(message: string, cause?: unknown) {
-    super('UNAUTHENTICATED', message, { cause });
-  }
 }
 
 const rule = '1 to 14,336 visible ASCII characters';
@@ -40,8 +33,6 @@ const usual = /^\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*$/;
 const fileBytes = 32 << 10;
 /** How long a reading of the file counts. */
 const freshTime = 1000;
-/** An invocation of the function that never returns must not block all later calls. */
-const requestTimeout = 30_000;
 
 /** What the options say, or else the environment; undefined: there is no token. */
 export function findToken({ token, tokenFile }: TokenOptions): TokenSource | undefined {
@@ -74,67 +65,42 @@ export function plaintextProblem({ text }: Endpoint): string {
 export class Token {
   #source: TokenSource;
   #readAt: number;
-  #requestedAt = -Infinity;
-  #requesting: Promise<void> | undefined;
+  readonly #function: TokenFunction | undefined;
 
-  constructor(source: TokenSource, now = elapsed()) {
+  constructor(source: TokenSource, now = elapsed(), listener?: TokenListener) {
     this.#source = source;
     this.#readAt = now;
+    const { request } = source;
+    this.#function = request && new TokenFunction(async () => checkedValue(await request()), listener);
   }
 
-  get isFunction(): boolean {
-    return this.#source.request !== undefined;
+  get function(): TokenFunction | undefined {
+    return this.#function;
   }
 
   mayGoTo(endpoint: Endpoint): boolean {
     return this.#source.loopbackOnly !== true || isLoopback(endpoint);
   }
 
-  /** Returns what a new call must wait for, if the function's value is old. It rejects with a TokenError. */
+  /** Returns what a new call must wait for, if the function has no valid token. It rejects with a TokenError. */
   renew(): Promise<void> | undefined {
-    if (!this.isFunction || elapsed() - this.#requestedAt <= freshTime) return undefined;
-    return (this.#requesting ??= this.#request().finally(() => (this.#requesting = undefined)));
+    return this.#function?.renew();
   }
 
-  /** The broker may have ended a call because this value has expired. */
-  distrust(token: string): void {
-    if (token === this.#source.token) this.#requestedAt = -Infinity;
-  }
-
-  async #request(): Promise<void> {
-    const { request } = this.#source;
-    let timer: NodeJS.Timeout | undefined;
-    let value: unknown;
-    try {
-      value = await new Promise((resolve, reject) => {
-        timer = setTimeout(
-          () => reject(new Error(`no result after ${requestTimeout / 1000} s`)),
-          requestTimeout,
-        ).unref();
-        Promise.resolve(request!()).then(resolve, reject);
-      });
-    } catch (error) {
-      if (error instanceof TokenError) throw error;
-      throw new TokenError(
-        `the token function failed: ${error instanceof Error ? error.message : String(error)}`,
-        error,
-      );
-    } finally {
-      clearTimeout(timer);
-    }
-    const token = typeof value === 'string' ? tokenIn(value) : undefined;
-    if (token === undefined) throw new TokenError(`the token function must return a string of ${rule}`);
+  /** For a thread that gets the function's values from another one. */
+  replace(token: string): void {
     this.#source = { ...this.#source, token };
-    this.#requestedAt = elapsed();
   }
 
   /** For a new call: the file is read again if the last reading is old. */
   current(now = elapsed()): string {
+    if (this.#function !== undefined) return this.#function.token;
     return now - this.#readAt > freshTime ? this.fresh(now) : this.#source.token;
   }
 
   /** For a stream that lasts: the file is read now. */
   fresh(now = elapsed()): string {
+    if (this.#function !== undefined) return this.#function.token;
     this.#readAt = now;
     const { file } = this.#source;
     try {
@@ -148,6 +114,12 @@ export class Token {
 
 function tokenIn(text: string): string | undefined {
   return /^\uFEFF?[ \t-\r]*([!-~]{1,14336})[ \t-\r]*$/.exec(text)?.[1];
+}
+
+function checkedValue(value: unknown): string {
+  const token = typeof value === 'string' ? tokenIn(value) : undefined;
+  if (token === undefined) throw new TokenError(`the token function must return a string of ${rule}`);
+  return token;
 }
 
 function ofText(text: unknown, field: string): TokenSource {

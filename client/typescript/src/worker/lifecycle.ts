@@ -58,7 +58,12 @@ export class Lifecycle {
     const claims = Claims.make(2 * (core.concurrency + core.prefetchMost) + maxStuck);
     const hello = this.hello(core);
     this.metrics = new Metrics(settings.concurrency, registry.handlers.keys());
-    this.token = token && new Token(token);
+    this.token =
+      token &&
+      new Token(token, undefined, {
+        renewed: (value) => this.post({ kind: 'token', token: value }),
+        failed: (reason) => logger.warn({ reason }, `${reason}; retrying in the background`),
+      });
     this.session = {
       endpoints,
       tls,
@@ -275,7 +280,7 @@ export class Lifecycle {
       case 'refused':
         return this.reporter.onRefused(message);
       case 'needsToken':
-        return void this.supplyToken();
+        return void this.supplyToken(message.rejected);
       case 'settled':
         return this.reporter.onSettled(message.sequence);
       case 'ping':
@@ -290,6 +295,9 @@ export class Lifecycle {
       case 'disconnected':
         this.connected = false;
         return logger.warn({ broker: message.broker, reason: message.reason }, `${message.reason}; reconnecting`);
+      case 'tokenExpired':
+        this.connected = false;
+        return;
       case 'rejected':
         this.connected = false;
         return logger.error({ broker: message.broker, reason: message.reason }, `${message.reason}; retrying`);
@@ -302,15 +310,15 @@ export class Lifecycle {
     }
   }
 
-  private async supplyToken(): Promise<void> {
-    const token = this.token!;
+  /** The session's thread never waits for a later token, so neither a slow function nor a busy handler delays it. */
+  private async supplyToken(rejected: string | undefined): Promise<void> {
+    const tokens = this.token!.function!;
+    if (rejected !== undefined) return tokens.replace(rejected);
     try {
-      // The session asks after its stream has ended, perhaps at the token's expiry.
-      token.distrust(token.current());
-      await token.renew();
-      this.post({ kind: 'token', token: token.current() });
+      await tokens.renew();
+      tokens.keepFresh(this.ended.signal);
     } catch (error) {
-      this.post({ kind: 'token', problem: (error as PenstockError).message });
+      this.post({ kind: 'noToken', problem: (error as PenstockError).message });
     }
   }
 

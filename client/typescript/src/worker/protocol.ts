@@ -118,10 +118,11 @@ export type ToMain =
   | { kind: 'takenBack' }
   | { kind: 'cancel'; index: number; reason: CancelReason }
   | { kind: 'connected'; broker: string; limits: Limits }
-  | { kind: 'disconnected' | 'rejected'; broker: string; reason: string }
+  | { kind: 'disconnected' | 'tokenExpired' | 'rejected'; broker: string; reason: string }
   | { kind: 'notice'; text: string; fields?: Record<string, unknown> }
   | { kind: 'draining' }
-  | { kind: 'needsToken' }
+  /** At the start, and after the broker has rejected a token. Later values of the function are sent unasked. */
+  | { kind: 'needsToken'; rejected?: string }
   | { kind: 'ended'; error: PlainError | undefined };
 
 export type ToThread =
@@ -146,7 +147,9 @@ export type ToThread =
   /** The worker's schedules exist now, so another Hello can find those that they replace. */
   | { kind: 'scheduled' }
   | { kind: 'pong' }
-  | { kind: 'token'; token?: string; problem?: string }
+  | { kind: 'token'; token: string }
+  /** The function has failed to supply the first token. */
+  | { kind: 'noToken'; problem: string }
   | { kind: 'interrupt' }
   | { kind: 'stop' };
 

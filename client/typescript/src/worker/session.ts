@@ -11,8 +11,9 @@ import {
 } from '../gen/messages';
 import { Channel } from '../rpc/channel';
 import { OutdatedBroker } from '../rpc/protocol';
+import { TokenExpired } from '../rpc/status';
 import { messageWriter, sealMessage, type Stream } from '../rpc/stream';
-import { Token, TokenError } from '../rpc/token';
+import { Token } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
 import { Claims, clockOrigin } from './claims';
 import { Completions } from './completions';
@@ -22,7 +23,6 @@ import type { WorkerHealth } from './health';
 import { postTasks, unpackTurn, type Post } from './packing';
 import { serveProbes } from './probe_server';
 import type { PlainError, SessionOptions, ToMain, ToThread } from './protocol';
-import { TokenRelay } from './token_relay';
 
 /** Longer waits take several timers, because Node fires one of more than 24.8 days at once. */
 const timerMax = 60_000;
@@ -50,7 +50,6 @@ class Session {
   private readonly core: WorkerCore;
   private readonly channel: Channel;
   private readonly claims: Claims;
-  private readonly tokens = new TokenRelay(() => this.tell({ kind: 'needsToken' }));
   /** Spares a worker with one queue from decoding its name for each task. */
   private readonly onlyQueue: string | undefined;
   private stream: Stream | undefined;
@@ -78,6 +77,7 @@ class Session {
   /** The stream is replaced once this frame is acknowledged, and with it everything sent before. */
   private lastFrame = Infinity;
   private everWelcomed = false;
+  private awaitsFirstToken: boolean;
   /** Of the ping that the main thread has not answered. */
   private pingTime: number | undefined;
 
@@ -88,17 +88,18 @@ class Session {
     this.claims = new Claims(options.claims);
     this.core = new WorkerCore(options.core, this.claims, new Completions(options.completions));
     const { endpoints, tls, token, core } = options;
-    const request = options.asksForToken ? this.tokens.request : undefined;
     this.channel = new Channel({
       endpoints,
       tls,
-      token: token && new Token({ ...token, request }),
+      token: token && new Token(token),
       reconnect: core.reconnect,
     });
     this.onlyQueue = options.hello.queues?.length === 1 ? options.hello.queues[0] : undefined;
     this.channel.hold();
     if (options.exitWhenBlocked) setInterval(() => this.watchEventLoop(), afterCancel).unref();
-    void this.connect();
+    this.awaitsFirstToken = options.asksForToken;
+    if (options.asksForToken) tell({ kind: 'needsToken' });
+    else void this.connect();
   }
 
   /** Undefined unless an attempt is within its run timeout, and so may keep the event loop busy. */
@@ -149,7 +150,12 @@ class Session {
         this.pingTime = undefined;
         break;
       case 'token':
-        this.tokens.onResponse(message);
+        this.channel.options.token!.replace(message.token);
+        if (this.awaitsFirstToken) void this.connect();
+        this.awaitsFirstToken = false;
+        break;
+      case 'noToken':
+        if (!this.stopping) this.end({ code: 'UNAUTHENTICATED', message: message.problem, field: undefined });
         break;
       case 'interrupt':
         this.interrupted = true;
@@ -174,13 +180,15 @@ class Session {
       return this.away(error as PenstockError);
     }
     if (this.ended) return;
-    this.channel.options.token?.fresh();
+    const token = this.channel.options.token?.fresh();
     const stream = this.channel.open(workerServiceWork.path, {
       message: (bytes) => {
         if (this.stream === stream) this.onResponse(bytes);
       },
       end: (error) => {
         clearTimeout(late);
+        if (this.options.asksForToken && error?.code === 'UNAUTHENTICATED' && this.everWelcomed)
+          this.tell({ kind: 'needsToken', rejected: token! });
         if (this.stream === stream) this.onEnd(error);
       },
     });
@@ -223,7 +231,7 @@ class Session {
   private onRejected(error: PenstockError): void {
     // Fields of the hello are options of the worker.
     const [problem, field] = [error.message, error.field].map((text) => text?.replace(/^hello\./, ''));
-    const message = error instanceof TokenError ? error.message : `the broker rejected this worker: ${problem}`;
+    const message = `the broker rejected this worker: ${problem}`;
     if (!this.everWelcomed && !this.stopping) return this.end({ code: error.code, message, field });
     // Each broker has its own access file, so try the next one, but without the short pauses of a failover.
     this.channel.moveOn(this.channel.route.turn, error);
@@ -232,10 +240,11 @@ class Session {
   }
 
   private away(error: PenstockError): void {
-    this.reconnect('disconnected', error.message, this.channel.pause(this.core.reconnectPause(now())));
+    const kind = error instanceof TokenExpired ? 'tokenExpired' : 'disconnected';
+    this.reconnect(kind, error.message, this.channel.pause(this.core.reconnectPause(now())));
   }
 
-  private reconnect(kind: 'disconnected' | 'rejected', reason: string, pause: number): void {
+  private reconnect(kind: 'disconnected' | 'tokenExpired' | 'rejected', reason: string, pause: number): void {
     this.notify();
     if (this.ended || (this.stopping && this.core.idle)) return;
     if (this.awayReasons.get(this.address) !== reason) {
