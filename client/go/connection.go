@@ -102,6 +102,8 @@ func (w *Worker) connect(closing context.Context) {
 			level, message = slog.LevelError, "penstock: the worker has no token; retrying"
 		} else if rejected {
 			level, message = slog.LevelError, "penstock: the broker rejected this worker; retrying"
+		} else if rpc.IsTokenExpiry(err) {
+			level = slog.LevelDebug
 		}
 		if why := w.connection.Cause(status.Convert(err).Message()); err != nil && message+why != told[turn.Address] && closing.Err() == nil {
 			told[turn.Address] = message + why

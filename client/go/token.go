@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 
 	"penstock.internal/penstock/internal/token"
 )
@@ -19,8 +20,9 @@ func (Token) Format(state fmt.State, _ rune) { _, _ = io.WriteString(state, hidd
 // MarshalText hides the token from encoding/json and log/slog.
 func (Token) MarshalText() ([]byte, error) { return []byte(hidden), nil }
 
-// A TokenSource supplies tokens that expire. A client or worker reuses a token for up to a second, and has one call of
-// Token in flight, whose context ends after 30 s. An error fails the waiting calls with ErrUnauthenticated.
+// A TokenSource supplies tokens that expire. Token may fetch a new one each time: a client or worker caches a JWT, and
+// renews it in the background after half of its lifetime. Concurrent calls share one invocation, whose context ends after
+// 30 s. If no valid token is left, an error fails the waiting calls with ErrUnauthenticated.
 type TokenSource interface {
 	Token(ctx context.Context) (string, error)
 }
@@ -38,7 +40,7 @@ func findToken(options ClientOptions, getenv environment) (*token.Source, error)
 		if text != "" || file != "" {
 			return nil, invalid("TokenSource", "set only one of Token, TokenFile and TokenSource")
 		}
-		return token.OfFunction(options.TokenSource.Token), nil
+		return token.OfFunction(options.TokenSource.Token, orDefault(options.Logger, slog.Default())), nil
 	}
 	textField, fileField := "Token", "TokenFile"
 	if text != "" && file != "" {

@@ -378,6 +378,7 @@ func (w *Worker) launch(ctx context.Context, getenv environment) error {
 	w.closing = cancel
 	w.parts.Add(2)
 	go w.keep(closing)
+	w.parts.Go(func() { connection.Token.KeepFresh(closing) })
 	go func() {
 		w.declarePeriodic(closing, settings, getenv)
 		w.connect(closing)

@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -97,7 +98,7 @@ func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, er
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(receivedMax), grpc.MaxCallSendMsgSize(1<<31-1)),
 	)
 	if options.Token != nil {
-		settings = append(settings, grpc.WithPerRPCCredentials(options.Token))
+		settings = append(settings, options.Token.DialOptions()...)
 	}
 	if options.Protocol != nil {
 		settings = append(settings, options.Protocol.options()...)
@@ -301,6 +302,14 @@ func FailuresAfter(failures int, lasted time.Duration) int {
 		return 1
 	}
 	return min(failures, 5)
+}
+
+// IsTokenExpiry reports whether the broker has ended a stream or a wait because its token expired, which is routine.
+func IsTokenExpiry(err error) bool {
+	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
+		info, ok := detail.(*errdetails.ErrorInfo)
+		return ok && info.Reason == "TOKEN_EXPIRED"
+	})
 }
 
 // RetryAfter is when a broker that refuses for now wants to be asked again. False: it does not refuse, or not for now.

@@ -20,7 +20,7 @@ const (
 	rule = "1 to 14,336 visible ASCII characters"
 	// A longer file is something else, and is not read to its end.
 	fileBytes = 32 << 10
-	// How long a reading of the file or a result of the function counts.
+	// How long a reading of the file counts.
 	freshTime = time.Second
 )
 
@@ -29,14 +29,13 @@ var usual = regexp.MustCompile(`^\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*
 
 // A Source has a token. Any goroutine may use it. Nil is a source whose token is empty.
 type Source struct {
-	file     string // empty without a function: the token never changes
-	function func(context.Context) (string, error)
+	file     string    // empty without a function: the token never changes
+	function *function // nil: there is none
 	now      func() time.Time
 
 	mu     sync.Mutex
 	token  *string // behind a pointer, which package fmt does not follow
 	readAt time.Time
-	call   *call // of the function; nil: none is in flight
 }
 
 // OfText is the source of a token that stays.
@@ -65,7 +64,7 @@ func OfFile(file string) (*Source, error) {
 // which is a gRPC status.
 func (s *Source) Current(ctx context.Context) (string, error) { return s.get(ctx, false) }
 
-// Fresh is the token for a stream that lasts: it is read now.
+// Fresh is the token for a stream that lasts: a file is read now.
 func (s *Source) Fresh(ctx context.Context) (string, error) { return s.get(ctx, true) }
 
 func (s *Source) get(ctx context.Context, fresh bool) (string, error) {
@@ -73,7 +72,8 @@ func (s *Source) get(ctx context.Context, fresh bool) (string, error) {
 	case s == nil:
 		return "", nil
 	case s.function != nil:
-		return s.fromFunction(ctx, fresh)
+		token, _, err := s.function.get(ctx)
+		return token, err
 	case s.file != "":
 		return s.fromFile(fresh), nil
 	}
