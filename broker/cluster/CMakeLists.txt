@@ -18,8 +18,9 @@ penstock_library(penstock_cluster_addresses SOURCES addresses.cc DEPENDS penstoc
 
 penstock_library(penstock_member
   SOURCES applier.cc belonging.cc channels.cc cluster_folder.cc cluster_view.cc etcd_client.cc link_client.cc link_server.cc member.cc replica_compaction.cc
-          format_upgrade.cc leave.cc peers.cc steering.cc store_contents.cc store_copy.cc term.cc uplink.cc wire.cc
-  UNIT etcd/endpoint.cc etcd/errors.cc etcd/monitor.cc etcd/snapshot.cc
+          reopen_schedule.cc
+          discard.cc disk_space.cc format_upgrade.cc leave.cc peers.cc steering.cc store_contents.cc store_copy.cc term.cc uplink.cc wire.cc
+  UNIT etcd/endpoint.cc etcd/errors.cc etcd/monitor.cc etcd/selector.cc etcd/snapshot.cc
        health/assessor.cc health/differences.cc health/etcd_checks.cc health/redundancy.cc health/settings.cc
        health/fault_tolerance.cc placement/change_check.cc placement/misplaced.cc
   DEPENDS penstock_access penstock_cluster_addresses penstock_config penstock_engine penstock_link_proto penstock_log_files penstock_repair penstock_rpc

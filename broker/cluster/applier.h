@@ -24,8 +24,8 @@ class Applier {
   absl::Status Apply(uint64_t sequence);
   // Deletes old log files, but none with a commit behind `needed_after`.
   absl::Status Trim(uint64_t needed_after) { return TrimTo(keep_bytes_, needed_after); }
-  // For a disk that is nearly full: brokers that are behind may need a copy of the store afterwards.
-  absl::Status MakeRoom() { return TrimTo(keep_bytes_ / 16, UINT64_MAX); }
+  // For a disk that is nearly full. Keeps little of the log, except for the commits behind `wanted_after`.
+  absl::Status MakeRoom(uint64_t wanted_after) { return TrimTo(keep_bytes_ / 16, wanted_after); }
   // Deletes the files with entries up to `sequence`, regardless of `keep_bytes`, but none with an entry after
   // `needed_after`. REQUIRES: as for LogFiles::SealThrough.
   absl::Status EraseThrough(uint64_t sequence, uint64_t needed_after);

@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <optional>
 #include <system_error>
+#include <vector>
 
 #include "absl/time/time.h"
 #include "broker/cluster/wire.h"
@@ -52,6 +53,25 @@ absl::Status RenameIfPresent(const std::string& from, const std::string& to) {
   return exists ? RenameSynced(from, to) : absl::OkStatus();
 }
 
+// Empty or incomplete if the directory cannot be read.
+std::vector<fs::path> FilesIn(const std::string& directory) {
+  std::vector<fs::path> files;
+  std::error_code error;
+  for (fs::directory_iterator it(directory, error), end; !error && it != end; it.increment(error)) {
+    files.push_back(it->path());
+  }
+  return files;
+}
+
+uint64_t BytesOfFiles(const std::string& directory) {
+  uint64_t bytes = 0;
+  for (const fs::path& file : FilesIn(directory)) {
+    struct stat found = {};
+    if (stat(file.c_str(), &found) == 0 && S_ISREG(found.st_mode)) bytes += static_cast<uint64_t>(found.st_size);
+  }
+  return bytes;
+}
+
 constexpr std::array kReplacements = {ClusterFolder::Replacement::kCatchUp, ClusterFolder::Replacement::kRepair,
                                       ClusterFolder::Replacement::kReset};
 
@@ -62,6 +82,8 @@ absl::StatusOr<bool> ClusterFolder::Exists() const { return FileExists(path_); }
 absl::Status ClusterFolder::Prepare() const {
   RETURN_IF_ERROR(RemoveAll(incoming_path()));
   RETURN_IF_ERROR(RemoveAll(outgoing_path()));
+  ASSIGN_OR_RETURN(const bool is_discarded, FileExists(discarded_path()));
+  if (is_discarded) RETURN_IF_ERROR(FinishDiscard());
   for (const Replacement replacement : kReplacements) {
     ASSIGN_OR_RETURN(const bool has_copy, FileExists(CopyPath(replacement)));
     if (has_copy) RETURN_IF_ERROR(InstallCopy(replacement));
@@ -107,6 +129,28 @@ absl::Status ClusterFolder::ReplaceByEmptyStore(Replacement replacement) const {
   return SyncFolder(path_);
 }
 
+absl::Status ClusterFolder::DiscardStore() const {
+  LogFor("cluster").warn("discarding the store to make room for a copy path={}", db_path_);
+  return RenameSynced(log_path(), discarded_path());
+}
+
+absl::Status ClusterFolder::FinishDiscard() const {
+  // Retaining the write-ahead logs needs some space.
+  for (const fs::path& file : FilesIn(discarded_path())) RETURN_IF_ERROR(RemoveAll(file));
+  for (const fs::path& file : FilesIn(db_path_)) {
+    if (file.extension() == ".sst") RETURN_IF_ERROR(RemoveAll(file));
+  }
+  RETURN_IF_ERROR(RetainLogs(db_path_));
+  for (const std::string& path : {db_path_, path_ + "/CORRUPT"}) RETURN_IF_ERROR(RemoveAll(path));
+  RETURN_IF_ERROR(SyncFolder(fs::path(path_).parent_path()));
+  RETURN_IF_ERROR(RemoveAll(discarded_path()));
+  return SyncFolder(path_);
+}
+
+uint64_t ClusterFolder::StoreBytes() const { return BytesOfFiles(db_path_); }
+
+uint64_t ClusterFolder::LogBytes() const { return BytesOfFiles(log_path()); }
+
 std::string ClusterFolder::CopyPath(Replacement replacement) const {
   constexpr std::array kNames = {"/complete", "/repaired", "/reset"};
   return path_ + kNames.at(static_cast<size_t>(replacement));
@@ -117,7 +161,7 @@ absl::StatusOr<bool> ClusterFolder::HasCompleteCopy() const {
     ASSIGN_OR_RETURN(const bool exists, FileExists(CopyPath(replacement)));
     if (exists) return true;
   }
-  return false;
+  return FileExists(discarded_path());
 }
 
 absl::Status ClusterFolder::InstallCopy(Replacement replacement) const {

@@ -18,6 +18,7 @@ namespace penstock::broker {
 //   incoming/  a copy of the leader's store that is not whole yet
 //   complete/  the same once it is; it replaces db/ when the store is opened next
 //   repaired/, reset/  like complete/; see Replacement
+//   discarded/ the former log/; db/ is deleted with it when the store is opened next
 //   CORRUPT    db/ is corrupt; the file has the finding
 //   quarantine/  the store that was replaced last by repaired/ or reset/
 //   COMPACTED  the last forced compaction that has covered the files outside db/
@@ -49,7 +50,12 @@ class ClusterFolder {
   // REQUIRES: the files of incoming/ are synced.
   absl::Status CompleteCopy(Replacement replacement) const;
   absl::Status ReplaceByEmptyStore(Replacement replacement) const;
-  // Whether Prepare will replace the store.
+  // Makes Prepare delete the store and the log. This needs no free space. REQUIRES: the log is not used afterwards.
+  absl::Status DiscardStore() const;
+  // Estimates, since files come and go.
+  uint64_t StoreBytes() const;
+  uint64_t LogBytes() const;
+  // Whether Prepare will replace or delete the store.
   absl::StatusOr<bool> HasCompleteCopy() const;
 
   absl::Status MarkCorrupt(const std::string& cause) const;
@@ -68,8 +74,10 @@ class ClusterFolder {
 
  private:
   std::string CopyPath(Replacement replacement) const;
-  // Can be repeated after a crash at any step.
+  std::string discarded_path() const { return path_ + "/discarded"; }
+  // These can be repeated after a crash at any step.
   absl::Status InstallCopy(Replacement replacement) const;
+  absl::Status FinishDiscard() const;
 
   const std::string path_;
   const std::string db_path_;

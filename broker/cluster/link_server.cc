@@ -111,7 +111,7 @@ class GrpcLinkServer final : public LinkServer, private LinkService {
   struct LinkCall {
     uint32_t partition = 0;
     grpc::ServerContextBase* context = nullptr;
-    std::shared_ptr<FollowerPipe> pipe;  // null: it copies the store
+    std::shared_ptr<FollowerPipe> pipe;  // null unless the call is Follow
   };
 
   // Null handlers: the call is refused.
@@ -154,6 +154,18 @@ class GrpcLinkServer final : public LinkServer, private LinkService {
         handlers->send_store(*request, [&](const wire::CopyPiece& piece) { return writer->Write(piece); });
     End(stream);
     return ToGrpc(sent);
+  }
+
+  grpc::Status ApproveDiscard(grpc::ServerContext* context, const wire::DiscardRequest* request,
+                              wire::DiscardResponse* response) override {
+    const auto [stream, handlers] = [&] {
+      MutexLock lock(mu_);
+      return Begin(context);
+    }();
+    if (handlers == nullptr) return NoMember();
+    const absl::Status approval = handlers->approve_discard(*request, response);
+    End(stream);
+    return ToGrpc(approval);
   }
 
   grpc::ServerUnaryReactor* AddAuditEntry(grpc::CallbackServerContext* context, const wire::AuditEntry* entry,

@@ -19,11 +19,12 @@ class LinkServer {
  public:
   using StreamId = uint64_t;
   using WritePiece = absl::FunctionRef<bool(const wire::CopyPiece&)>;
-  // Of one partition. They are called on threads of gRPC, and only `send_store` may wait.
+  // Of one partition. They are called on threads of gRPC, and only the last two may wait.
   struct Handlers {
     std::function<void(StreamId, wire::FromFollower)> on_message;
     std::function<void(StreamId)> on_end;
     std::function<absl::Status(const wire::CopyStoreRequest&, WritePiece)> send_store;
+    std::function<absl::Status(const wire::DiscardRequest&, wire::DiscardResponse*)> approve_discard;
   };
   // For the calls that brokers pass on to each other.
   struct PassedOn {

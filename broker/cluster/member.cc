@@ -1,12 +1,13 @@
 #include "broker/cluster/member.h"
 
 #include <algorithm>
+#include <future>
 
 #include "broker/cluster/addresses.h"
+#include "broker/cluster/discard.h"
 #include "common/clock.h"
 #include "common/coding.h"
 #include "common/logging.h"
-#include "common/name_hash.h"
 #include "common/random.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -49,16 +50,19 @@ absl::Status Member::Open() {
       peers_->OnMessage(stream, message, wall, applier_->applied(), Elapsed());
       if (!message.has_report()) return;
       if (auto reply = assessor_->OnReport(message.report())) setup_.link.Send(stream, *std::move(reply));
+      if (auto grant = reopen_schedule_->OnReport(message.report(), Elapsed())) {
+        setup_.link.Send(stream, *std::move(grant));
+      }
     });
   };
   handlers.on_end = [this](uint64_t stream) { Post([this, stream] { peers_->OnEnd(stream); }); };
   handlers.send_store = [this](const auto& request, LinkServer::WritePiece write) { return SendCopy(request, write); };
+  handlers.approve_discard = [this](const auto& request, auto* response) { return ApproveDiscard(request, response); };
   ASSIGN_OR_RETURN(const ListenAddress link, LinkAddress(options, setup_.api_address));
   ASSIGN_OR_RETURN(const ListenAddress api, ParseListenAddress(setup_.api_address));
 
   card_.name = BrokerName(options);
-  // With the name in it, a machine that was cloned with its data folder is another broker.
-  card_.id = BrokerId(NameHash(setup_.data.instance() + card_.name));
+  card_.id = BrokerIdOf(setup_.data, options);
   card_.address = JoinAddress(HostForOthers(options, link), setup_.link.port());
   card_.endpoint = JoinAddress(HostForOthers(options, api), setup_.api_port);
   card_.zone = options.zone;
@@ -85,12 +89,13 @@ absl::Status Member::Open() {
     });
   });
   uplink_.emplace(
-      options, setup_.partition, card_.id, folder_, applier_->log(), setup_.integrity,
+      options, setup_.partition, card_.id, folder_, applier_->log(), setup_.integrity, belonging_->noted().cluster != 0,
       [this](wire::FromLeader message) { Post([this, message = std::move(message)]() mutable { OnLeader(message); }); },
       [this] { Post([] {}); });
   parts_.emplace(MemberParts{options, setup_.partition, setup_.data, card_, *applier_, *belonging_, *replica_, *etcd_,
                              *peers_, *uplink_, setup_.integrity});
   steering_.emplace(*parts_);
+  reopen_schedule_.emplace(*parts_, *steering_);
   assessor_.emplace(*parts_, setup_.local_state);
   setup_.link.Attach(setup_.partition, std::move(handlers));
   LogFor("cluster").info("member cluster={} broker={} address={} endpoint={} applied={} partition={}", options.name,
@@ -119,9 +124,23 @@ std::shared_ptr<const ClusterView> Member::view() const {
   return health::FlagIfStale(view_, Elapsed());
 }
 
+v1::Cluster Member::status() const {
+  v1::Cluster cluster = view()->cluster;
+  MutexLock lock(mu_);
+  cluster.set_commit_sequence(commit_sequence_);
+  cluster.mutable_data()->set_last_epoch(last_entry_.epoch);
+  cluster.mutable_data()->set_last_sequence(last_entry_.sequence);
+  return cluster;
+}
+
 absl::Status Member::failure() const {
   MutexLock lock(mu_);
   return failure_;
+}
+
+absl::Status Member::replica_space() const {
+  MutexLock lock(mu_);
+  return replica_space_;
 }
 
 void Member::Post(std::function<void()> event) {
@@ -154,6 +173,16 @@ absl::Status Member::SendCopy(const wire::CopyStoreRequest& request, LinkServer:
     reverify_at_ = Elapsed() + kReverifyEvery;
   }
   return absl::FailedPreconditionError("the leader's store is corrupt");
+}
+
+absl::Status Member::ApproveDiscard(const wire::DiscardRequest& request, wire::DiscardResponse* response) {
+  const auto outcome = std::make_shared<std::promise<absl::Status>>();
+  std::future<absl::Status> result = outcome->get_future();
+  const bool taken =
+      Steer([&](Steering& steering, Span now,
+                Steering::Done done) { steering.ApproveDiscard(request, response, now, std::move(done)); },
+            [outcome](const absl::Status& status) { outcome->set_value(status); });
+  return taken ? result.get() : absl::UnavailableError("the broker is stopping");
 }
 
 // --- the member's thread ---
@@ -206,6 +235,7 @@ absl::Status Member::Turn() {
     RETURN_IF_ERROR(Step(Elapsed()));
   }
   RETURN_IF_ERROR(applier_->Apply(Applicable()));
+  PublishSequences();  // before a commit is acknowledged
   const Span now = Elapsed();
   if (awaits_request_ && replica_->led_epoch() == term_->epoch() && !replica_->waits() &&
       applier_->applied() == log.last().sequence) {
@@ -215,13 +245,21 @@ absl::Status Member::Turn() {
   }
   // The log has to reach back to the copy that is being fetched.
   if (uplink_->fetch() == nullptr) {
-    RETURN_IF_ERROR(short_of_space_ ? applier_->MakeRoom() : applier_->Trim(peers_->NeededAfter(now)));
+    RETURN_IF_ERROR(TrimLog(now));
     RETURN_IF_ERROR(log_eraser_.EraseThrough(erase_log_through_, *parts_, now));
   }
+  RETURN_IF_ERROR(reopen_schedule_->Tend(now));
   const std::vector<std::function<void()>> ended = steering_->TakeEnded(now);
   if (now >= publish_at_ || !ended.empty()) Publish(now);
   for (const auto& tell : ended) tell();
   return log.failure();
+}
+
+absl::Status Member::TrimLog(Span now) {
+  const DiskLevel disk = disk_;
+  if (disk < DiskLevel::kShort) return applier_->Trim(peers_->NeededAfter(now));
+  // A follower that the log no longer reaches needs a copy of the store, which is hardest when disks are full.
+  return applier_->MakeRoom(disk == DiskLevel::kCritical ? UINT64_MAX : peers_->WantedAfter(now));
 }
 
 absl::Status Member::Step(Span now) {
@@ -238,10 +276,11 @@ absl::Status Member::Step(Span now) {
 void Member::OnLeader(wire::FromLeader& message) {
   const Span now = Elapsed();
   if (message.has_assessment()) return assessor_->OnAssessment(message.assessment(), now);
+  if (message.may_reopen()) return reopen_schedule_->OnGrant();
   const RecordWatch& watch = replica_->watch();
   uplink_->OnHeard(message.verdict(), watch.state() == RecordWatch::State::kKnown && belonging_->IsOf(watch.found()),
                    now);
-  if (!message.has_entries()) return;
+  if (!message.has_entries() || uplink_->skips_entries()) return;
   const absl::StatusOr<Entries> entries = FromWire(message.mutable_entries());
   // The leader's next message does not fit then, and it sends these again.
   if (!entries.ok()) return LogFor("cluster").error("entries rejected error=\"{}\"", ToStd(entries.status().message()));
@@ -309,7 +348,7 @@ absl::Status Member::TendTerm(Span now) {
 
   const bool is_well = replica_->trouble(now) == Replica::Trouble::kNone;
   if (is_well) term_->TrustUntil(ToDuration(now) + kTrust);
-  if (!term_->recalled()) steering_->HandOverIfUnsuited(short_of_space_, now);
+  if (!term_->recalled()) steering_->HandOverIfUnsuited(disk_, now);
   const bool is_unfit = !plan.serves() || plan.skipping != integrity.skipping() || integrity.blocked();
   if ((steering_->hands_over() || is_unfit) && !term_->recalled()) {
     term_->Recall();
@@ -345,7 +384,10 @@ wire::FromFollower::Report Member::Report() const {
   report.set_version(kVersion);
   report.set_format(replica_->options().format);
   report.set_wall_micros(ToMicros(WallNow()));
-  report.set_short_of_space(short_of_space_);
+  const DiskLevel disk = disk_;
+  report.set_short_of_space(disk >= DiskLevel::kShort);
+  report.set_recently_short(disk >= DiskLevel::kRecentlyShort);
+  report.set_awaits_reopen(reopen_schedule_->requested());
   report.set_supports_drain(true);
   report.set_compaction(compaction_);
   report.set_problem(view()->problem);
@@ -356,7 +398,14 @@ wire::FromFollower::Report Member::Report() const {
   return report;
 }
 
+void Member::PublishSequences() {
+  MutexLock lock(mu_);
+  commit_sequence_ = replica_->watch().found().last.sequence;
+  last_entry_ = applier_->log().last();
+}
+
 void Member::Publish(Span now) {
+  PublishSequences();
   publish_at_ = now + kPublishEvery;
   parts_->notice = folder_.QuarantineNotice();
   ClusterView described = Describe(*parts_, now);
@@ -368,10 +417,13 @@ void Member::Publish(Span now) {
     }
   }
   const auto next = std::make_shared<const ClusterView>(assessor_->Assess(std::move(described), now));
+  const absl::Status space = CheckReplicaSpace(*replica_, *peers_, now);
+  bool space_changed = false;
   std::shared_ptr<const ClusterView> before;
   {
     MutexLock lock(mu_);
     before = std::exchange(view_, next);
+    space_changed = std::exchange(replica_space_, space).ok() != space.ok();
   }
   if (before == nullptr) return;
   if (next->cluster.epoch() != before->cluster.epoch() && next->role != v1::ClusterBroker::ROLE_LEADS) {
@@ -384,7 +436,7 @@ void Member::Publish(Span now) {
     next->problem.empty() ? LogFor("cluster").info("problem resolved partition={}", setup_.partition)
                           : LogFor("cluster").warn("problem=\"{}\" partition={}", next->problem, setup_.partition);
   }
-  if (next->refusal != before->refusal) setup_.on_change();
+  if (next->refusal != before->refusal || space_changed) setup_.on_change();
 }
 
 }  // namespace penstock::broker

@@ -15,6 +15,7 @@
 #include "broker/cluster/format_upgrade.h"
 #include "broker/cluster/health/assessor.h"
 #include "broker/cluster/link_server.h"
+#include "broker/cluster/reopen_schedule.h"
 #include "broker/cluster/repair/succession.h"
 #include "broker/cluster/replica_compaction.h"
 #include "broker/cluster/steering.h"
@@ -39,7 +40,7 @@ class Member {
     int api_port = 0;         // that it has got
     uint64_t copy_rate = 0;   // bytes a second of copies of the store; 0: no limit
     std::function<uint64_t()> epoch_of_clock;
-    // Called on the member's thread when term, failure or the view's refusal is another one.
+    // Called on the member's thread when term, failure, replica_space or the view's refusal is another one.
     std::function<void()> on_change;
     std::function<health::LocalState()> local_state;
   };
@@ -53,9 +54,13 @@ class Member {
   std::shared_ptr<Term> term() const;
   // At most 100 ms old while the thread runs.
   std::shared_ptr<const ClusterView> view() const;
+  // The view's status with current sequence numbers. On the leader, they cover every acknowledged write.
+  v1::Cluster status() const;
   // Why the thread has ended. Aborted: nothing is wrong, but the store has to be opened anew. ResourceExhausted: the
   // disk is full.
   absl::Status failure() const;
+  // Why the followers' disks allow no enqueues; see CheckReplicaSpace.
+  absl::Status replica_space() const;
 
   // Runs `ask` on the member's thread. `done` is called once, on that thread, and the view shows the outcome by then.
   // False: the thread has ended, and neither is called.
@@ -63,8 +68,11 @@ class Member {
   void StopClaiming() {
     Post([this] { replica_->StopClaiming(); });
   }
-  // A leader that is short of space hands over to a follower that is not.
-  void SetShortOfSpace(bool is_short) { short_of_space_ = is_short; }
+  void SetDiskLevel(DiskLevel level) { disk_ = level; }
+  // The member ends with Aborted when it is this broker's turn to reopen its store for the compaction. 0: none.
+  void RequestReopen(uint64_t compaction_id) {
+    Post([this, compaction_id] { reopen_schedule_->Request(compaction_id); });
+  }
   // What is wrong with this broker apart from its cluster, for the leader's status.
   void SetWarnings(std::vector<std::string> warnings) {
     Post([this, next = std::move(warnings)] { warnings_ = next; });
@@ -92,18 +100,21 @@ class Member {
   absl::Status TendTerm(Span now);
   // REQUIRES: the replica leads and does not wait, and no engine runs.
   absl::Status StepAside(const repair::TermPlan& plan, Span now);
+  absl::Status TrimLog(Span now);
   // The store may get the commits up to this sequence.
   uint64_t Applicable() const;
   wire::FromFollower::Report Report() const;
   void Publish(Span now);
+  void PublishSequences();
   void SetTerm(std::shared_ptr<Term> term);
 
   absl::Status SendCopy(const wire::CopyStoreRequest& request, LinkServer::WritePiece write);
+  absl::Status ApproveDiscard(const wire::DiscardRequest& request, wire::DiscardResponse* response);
 
   const Setup setup_;
   const ClusterFolder folder_;
   ScrubPace copy_pace_;
-  std::atomic<bool> short_of_space_ = false;
+  std::atomic<DiskLevel> disk_ = DiskLevel::kRoomy;
   std::atomic<uint64_t> cluster_ = 0;  // whose data the store has
   std::atomic<uint64_t> copies_sent_ = 0;
   std::atomic<bool> last_resort_ = false;  // it serves although it is corrupt
@@ -115,8 +126,11 @@ class Member {
   std::vector<std::pair<Ask, Steering::Done>> asks_ ABSL_GUARDED_BY(mu_);
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   absl::Status failure_ ABSL_GUARDED_BY(mu_);
+  absl::Status replica_space_ ABSL_GUARDED_BY(mu_);
   std::shared_ptr<Term> offered_ ABSL_GUARDED_BY(mu_);
   std::shared_ptr<const ClusterView> view_ ABSL_GUARDED_BY(mu_);
+  uint64_t commit_sequence_ ABSL_GUARDED_BY(mu_) = 0;
+  CommitId last_entry_ ABSL_GUARDED_BY(mu_);
 
   // Of the member's thread, once that runs. What calls back stands behind all that it calls.
   BrokerCard card_;
@@ -128,6 +142,7 @@ class Member {
   std::optional<Uplink> uplink_;
   std::optional<MemberParts> parts_;
   std::optional<Steering> steering_;
+  std::optional<ReopenSchedule> reopen_schedule_;
   std::optional<health::Assessor> assessor_;
   std::shared_ptr<Term> term_;
   bool awaits_request_ = false;  // the replica has one of the term's

@@ -9,6 +9,8 @@ namespace {
 
 // A follower closes its store and opens the copy within this time.
 constexpr Span kKeepFor = kMinute;
+// A broker with a full disk reports at least every 5 s, unless a broker that it asks first hangs.
+constexpr Span kStoppedFor = 12 * kSecond;
 
 }  // namespace
 
@@ -35,7 +37,11 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   Peer& peer = all_[card.id];
   if (peer.level_at == 0) peer.level_at = now;
   peer.card = card;
-  peer.stream = stream;
+  if (std::exchange(peer.stream, stream) != stream) {
+    peer.caught_up = false;
+    peer.next_mark.reset();
+    peer.may_discard = false;
+  }
   peer.version = report.version();
   peer.outdated = report.format() < replica_.options().format;
   peer.problem = report.problem();
@@ -43,6 +49,7 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   peer.notices.assign(report.notices().begin(), report.notices().end());
   peer.compaction = report.has_compaction() ? std::optional(report.compaction()) : std::nullopt;
   peer.short_of_space = report.short_of_space();
+  peer.recently_short = report.short_of_space() || report.recently_short();
   peer.supports_drain = report.supports_drain();
   peer.stopping = std::count(peer.warnings.begin(), peer.warnings.end(), kStoppingWarning) > 0;
   peer.clock_ahead = report.wall_micros() - wall;
@@ -51,11 +58,17 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   return &peer;
 }
 
-void Peers::TakeProgress(Peer& peer, const Progress& progress, uint64_t applied, Span now) {
+void Peers::TakeProgress(Peer& peer, Progress progress, uint64_t applied, Span now) {
   using Has = Followers::Follower::State;
+  // A stream keeps the order of messages, so the follower has lost entries.
+  if (const auto* before = replica_.follower(peer.card.id);
+      before != nullptr && progress.synced.sequence < before->synced) {
+    progress.missing = before->round;
+  }
   replica_.OnProgress(progress, now);
   const Followers::Follower* const follower = replica_.follower(peer.card.id);
   if (follower == nullptr || progress.epoch != replica_.led_epoch()) return;
+  if (follower->state != Has::kFollows) peer.caught_up = false;
   if (follower->state == Has::kForeign) return Judge(peer.stream, wire::FromLeader::VERDICT_FOREIGN);
   if (follower->state == Has::kNeedsCopy) {
     // One that has a problem fetches no copy now, unless the problem is its corrupt store.
@@ -65,11 +78,32 @@ void Peers::TakeProgress(Peer& peer, const Progress& progress, uint64_t applied,
   }
   const uint64_t last = replica_.record().last.sequence;
   if (peer.keeps) peer.keeps = follower->synced;
-  if (peer.next_mark == 0) peer.next_mark = last;
-  if (follower->synced < peer.next_mark) return;
+  if (!peer.next_mark || follower->synced >= last) peer.next_mark = {last, now};
+  if (follower->synced < peer.next_mark->sequence) return;
+  peer.level_at = peer.next_mark->newest_at;
+  peer.caught_up = true;
+  peer.next_mark = {last, now};
+  peer.why_stopped.clear();
   if (now - peer.level_at < silence_) peer.keeps.reset();
-  peer.level_at = now;
-  peer.next_mark = last;
+}
+
+void Peers::OnStopped(BrokerId id, std::string why, Span now) {
+  Peer& peer = all_[id];
+  peer.caught_up = false;
+  peer.why_stopped = std::move(why);
+  peer.stopped_at = now;
+}
+
+void Peers::OnDiscard(BrokerId id, uint64_t sequence) {
+  Peer& peer = all_[id];
+  peer.may_discard = true;
+  peer.keeps = sequence;
+}
+
+std::string Peers::WhyStopped(BrokerId id, Span now) const {
+  const auto found = all_.find(id);
+  if (found == all_.end() || Find(id, now) != nullptr || now - found->second.stopped_at >= kStoppedFor) return "";
+  return found->second.why_stopped;
 }
 
 void Peers::Judge(uint64_t stream, wire::FromLeader::Verdict verdict) {
@@ -106,13 +140,14 @@ bool Peers::IsLevel(BrokerId id, Span now) const {
   const Peer* const peer = Find(id, now);
   const Followers::Follower* const follower = replica_.follower(id);
   return peer != nullptr && follower != nullptr && follower->state == Followers::Follower::State::kFollows &&
-         follower->health == StoreHealth::kIntact && follower->synced > 0 && now - peer->level_at < silence_;
+         follower->health == StoreHealth::kIntact && follower->synced > 0 && peer->caught_up &&
+         now - peer->level_at < silence_;
 }
 
 const Peers::Peer* Peers::Successor(Span now) const {
   const auto drawbacks = [this](const Peer& peer) {
     return std::tuple(peer.outdated, peer.stopping, peer.short_of_space,
-                      replica_.record().drained.contains(peer.card.name));
+                      replica_.record().drained.contains(peer.card.name), peer.recently_short);
   };
   const Peer* best = nullptr;
   for (const auto& [id, peer] : all_) {
@@ -128,6 +163,16 @@ uint64_t Peers::NeededAfter(Span now) const {
     if (peer.keeps && now - peer.heard < kKeepFor) needed = std::min(needed, *peer.keeps);
   }
   return needed;
+}
+
+uint64_t Peers::WantedAfter(Span now) const {
+  uint64_t wanted = NeededAfter(now);
+  for (const auto& [id, peer] : all_) {
+    const Followers::Follower* const follower = replica_.follower(id);
+    if (follower == nullptr || follower->state != Followers::Follower::State::kFollows) continue;
+    if (now - peer.heard < kKeepFor) wanted = std::min(wanted, follower->synced);
+  }
+  return wanted;
 }
 
 }  // namespace penstock::broker

@@ -31,15 +31,26 @@ class Peers {
     std::vector<std::string> notices;
     std::optional<std::string> compaction;  // as in its report
     bool short_of_space = false;
-    bool outdated = false;  // its format is too old to lead after this broker
+    bool recently_short = false;  // also while it is short
+    bool outdated = false;        // its format is too old to lead after this broker
     bool supports_drain = false;
     bool stopping = false;
     Span clock_ahead = 0;
-    // It has had the commits that counted at `level_at`, and is level again when it has `next_mark`.
+    // Its latest commit was the newest at `level_at`. That is only an estimate until it has `caught_up` on this stream.
     Span level_at = 0;
-    uint64_t next_mark = 0;
+    bool caught_up = false;
+    struct Mark {
+      uint64_t sequence = 0;
+      Span newest_at = 0;
+    };
+    std::optional<Mark> next_mark;  // the commit with which `level_at` advances
     // It has needed a copy of the store and is not level yet: the log behind this sequence is kept for it.
     std::optional<uint64_t> keeps;
+    // It was allowed to discard its store, and has not connected since.
+    bool may_discard = false;
+    // It has closed its store because its disk is full.
+    std::string why_stopped;
+    Span stopped_at = 0;
   };
   using Send = std::function<void(uint64_t stream, wire::FromLeader message)>;
 
@@ -52,6 +63,10 @@ class Peers {
   void OnEnd(uint64_t stream);
   void SendEntries(const Entries& entries);
   void Forget(BrokerId id) { all_.erase(id); }
+  // The broker's disk is full, and it has no stream. It repeats this every few seconds.
+  void OnStopped(BrokerId id, std::string why, Span now);
+  // The broker may discard its store, and will then fetch a copy that has at least `sequence`.
+  void OnDiscard(BrokerId id, uint64_t sequence);
 
   // Null: it is away.
   const Peer* Find(BrokerId id, Span now) const;
@@ -61,17 +76,22 @@ class Peers {
   std::optional<std::string> LastCompaction(BrokerId id) const {
     return all_.contains(id) ? all_.at(id).compaction : std::nullopt;
   }
-  // It follows, is intact, and is less than a moment behind.
+  // Empty unless it is running, but away because its disk is full.
+  std::string WhyStopped(BrokerId id, Span now) const;
+  bool MayHaveDiscarded(BrokerId id) const { return all_.contains(id) && all_.at(id).may_discard; }
+  // In sync: it follows, is intact, and has a commit that was the newest less than `silence` ago.
   bool IsLevel(BrokerId id, Span now) const;
   // The follower that is in sync and best suited to lead. Null: there is none.
   const Peer* Successor(Span now) const;
   // The log behind this sequence is to be kept.
   uint64_t NeededAfter(Span now) const;
+  // The same, but also for followers that lag or have just disconnected.
+  uint64_t WantedAfter(Span now) const;
 
  private:
   // Null: the report is refused.
   Peer* TakeReport(uint64_t stream, const wire::FromFollower::Report& report, Time wall, Span now);
-  void TakeProgress(Peer& peer, const Progress& progress, uint64_t applied, Span now);
+  void TakeProgress(Peer& peer, Progress progress, uint64_t applied, Span now);
   Peer* OfStream(uint64_t stream);
   void Judge(uint64_t stream, wire::FromLeader::Verdict verdict);
 

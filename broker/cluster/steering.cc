@@ -15,6 +15,7 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
+#include "common/units.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 
@@ -286,12 +287,12 @@ void Steering::StartHandOver(const BrokerCard& next, Span now, Done done) {
         fmt::format("broker {} did not take over", next.name), std::move(done));
 }
 
-void Steering::HandOverIfUnsuited(bool short_of_space, Span now) {
-  if (hands_over() || !(short_of_space || (parts_.replica.is_drained() && now >= next_automatic_handover_))) return;
-  const Peers::Peer* const next = parts_.peers.Successor(now);
-  if (next == nullptr || next->short_of_space || next->outdated || next->stopping) return;
-  if (!short_of_space && parts_.replica.record().drained.contains(next->card.name)) return;
-  // Each attempt stops the engine, so a drained leader serves for a while after one that fails.
+void Steering::HandOverIfUnsuited(DiskLevel disk, Span now) {
+  if (hands_over() || now < next_automatic_handover_) return;
+  const Peers::Peer* const next = BetterLeader(parts_.replica, parts_.peers, disk, now);
+  if (next == nullptr) return;
+  const bool short_of_space = disk >= DiskLevel::kShort;
+  // Each attempt stops the engine, so the leader serves for a while after one that fails.
   next_automatic_handover_ = now + 2 * kChangeTime;
   StartHandOver(next->card, now, [this, short_of_space](const absl::Status& status) {
     if (status.ok()) {
@@ -301,6 +302,45 @@ void Steering::HandOverIfUnsuited(bool short_of_space, Span now) {
     LogFor("cluster").warn("{}, but remaining the leader error=\"{}\"",
                            short_of_space ? "low on disk space" : "drained", ToStd(status.message()));
   });
+}
+
+void Steering::ApproveDiscard(const wire::DiscardRequest& request, wire::DiscardResponse* response, Span now,
+                              Done done) {
+  const Replica& replica = parts_.replica;
+  if (replica.led_epoch() == 0 || request.cluster() != replica.record().cluster) {
+    return done(absl::UnavailableError("this broker is not the leader"));
+  }
+  const BrokerId id(request.broker());
+  const DiscardApproval approval(replica, id);
+  const uint32_t copies = replica.record().copies;
+  const uint64_t store_bytes = ClusterFolder(parts_.data).StoreBytes();
+  std::string obstacle;
+  if (request.has_room_bytes() && store_bytes > request.room_bytes()) {
+    obstacle = fmt::format("the leader's store is larger than the {} that would fit", FormatSize(request.room_bytes()));
+  } else if (parts_.integrity.health() != StoreHealth::kIntact) {
+    obstacle = "the leader's store is corrupt";
+  } else if (!approval.IsLikely(parts_.peers, now)) {
+    obstacle = fmt::format(
+        "fewer than {} other brokers are in sync. Start another broker, or accept fewer replicas: penstock cluster "
+        "copies {}",
+        copies, copies - 1);
+  }
+  if (request.has_room_bytes()) {
+    parts_.peers.OnStopped(id,
+                           obstacle.empty()
+                               ? "It is replacing its store with a copy"
+                               : "Free some space. It cannot replace its store with a copy yet, because " + obstacle,
+                           now);
+  }
+  if (!obstacle.empty()) return done(absl::FailedPreconditionError(obstacle));
+  const auto is_granted = [this, approval, response] {
+    if (parts_.integrity.health() != StoreHealth::kIntact || !approval.TryGrant(parts_.peers, ToMicros(ElapsedNow()))) {
+      return false;
+    }
+    response->set_record(EncodeRecord(parts_.replica.record()));
+    return true;
+  };
+  Await(is_granted, now, "the other replicas have not confirmed the latest commits", std::move(done));
 }
 
 absl::Status Steering::CheckDrain(const v1::DrainBrokerRequest& request, Span now) const {
@@ -366,6 +406,11 @@ void Steering::Forget(const std::string& name, Span now, Done done) {
         name, parts_.card.name)));
   }
   const ClusterRecord& record = parts_.replica.record();
+  const auto is_other_undrained = [&](const BrokerCard& card) { return card.id != *id && !record.IsDrained(card.id); };
+  if (!record.IsDrained(*id) && std::ranges::none_of(record.brokers, is_other_undrained)) {
+    return done(absl::FailedPreconditionError(
+        fmt::format("{} is the only broker that is not drained; add or undrain another first", name)));
+  }
   const auto is_in_sync = [&](const BrokerCard& card) { return parts_.peers.IsLevel(card.id, now); };
   const auto in_sync =
       static_cast<uint32_t>(1 + std::count_if(record.brokers.begin(), record.brokers.end(), is_in_sync));

@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "broker/cluster/cluster_view.h"
+#include "broker/cluster/disk_space.h"
 #include "broker/cluster/placement/change_check.h"
 #include "penstock/v1/cluster_service.pb.h"
 
@@ -31,7 +32,9 @@ class Steering {
   void CheckPartitions(const v1::CheckPartitionsRequest& request, Done done);
 
   // Starts a handover if this leader is drained or short of space, and a follower is better suited.
-  void HandOverIfUnsuited(bool short_of_space, Span now);
+  void HandOverIfUnsuited(DiskLevel disk, Span now);
+  // Of a follower (link.proto). `response` is valid until `done` is called.
+  void ApproveDiscard(const wire::DiscardRequest& request, wire::DiscardResponse* response, Span now, Done done);
 
   // The engine should stop, for a handover.
   bool hands_over() const { return successor_.has_value(); }

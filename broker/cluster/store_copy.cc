@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "broker/cluster/channels.h"
+#include "broker/cluster/discard.h"
 #include "broker/cluster/pipe.h"
 #include "broker/cluster/repair/verify_copy.h"
 #include "broker/storage/disk/rocksdb_options.h"
@@ -13,6 +14,7 @@
 #include "broker/storage/disk/wal_scan.h"
 #include "common/crc32c.h"
 #include "common/status.h"
+#include "common/text.h"
 #include "common/units.h"
 #include "fmt/format.h"
 #include "penstock/internal/v1/link.grpc.pb.h"
@@ -114,12 +116,15 @@ absl::Status SendStore(Store& store, const std::string& scratch, bool verify, Sc
 }
 
 StoreFetch::StoreFetch(std::shared_ptr<grpc::Channel> leader, uint8_t partition, wire::CopyStoreRequest request,
-                       uint64_t least_sequence, const ClusterFolder& folder, std::function<void()> on_end)
+                       uint64_t least_sequence, std::optional<wire::DiscardRequest> discard,
+                       const ClusterFolder& folder, std::function<void()> on_end)
     : folder_(folder),
       least_sequence_(least_sequence),
+      discard_(std::move(discard)),
       thread_([this, partition, leader = std::move(leader), request = std::move(request), on_end = std::move(on_end)] {
         context_.AddMetadata(kPartitionKey, std::to_string(partition));
-        const absl::Status status = Fetch(leader, request);
+        absl::Status status = Fetch(leader, request);
+        if (absl::IsResourceExhausted(status)) status = FindRoom(leader, partition, status);
         {
           MutexLock lock(mu_);
           outcome_ = status;
@@ -130,6 +135,7 @@ StoreFetch::StoreFetch(std::shared_ptr<grpc::Channel> leader, uint8_t partition,
 StoreFetch::~StoreFetch() {
   cancelled_ = true;
   context_.TryCancel();
+  discard_context_.TryCancel();
   thread_.join();
 }
 
@@ -139,21 +145,39 @@ absl::Status StoreFetch::Fetch(const std::shared_ptr<grpc::Channel>& leader, con
   const auto reader = wire::Link::NewStub(leader)->CopyStore(&context_, request);
   absl::Status written;
   uint64_t bytes = 0;
-  uint64_t total_bytes = 0;
   for (wire::CopyPiece piece; written.ok() && reader->Read(&piece);) {
     written = writer.Write(piece);
     bytes += piece.data().size();
-    total_bytes = piece.total_bytes();
+    total_bytes_ = piece.total_bytes();
   }
   if (!written.ok()) context_.TryCancel();
   const grpc::Status ended = reader->Finish();
   if (written.ok() && !ended.ok()) written = absl::UnavailableError(CauseOf(ended));
-  if (written.ok() && bytes != total_bytes) written = absl::DataLossError("the copy is incomplete");
+  if (written.ok() && bytes != total_bytes_) written = absl::DataLossError("the copy is incomplete");
   if (written.ok()) written = writer.EndFile();
   if (written.ok()) written = Verify();
   // A part of it would take the room of the next attempt.
   if (!written.ok()) written.Update(folder_.BeginCopy());
   return written;
+}
+
+absl::Status StoreFetch::FindRoom(const std::shared_ptr<grpc::Channel>& leader, uint8_t partition,
+                                  const absl::Status& failure) {
+  ASSIGN_OR_RETURN(const DiskSpace before, GetDiskSpace(folder_.path()));
+  ASSIGN_OR_RETURN(const bool had_quarantine, FileExists(folder_.quarantine_path()));
+  RETURN_IF_ERROR(folder_.FreeQuarantine());
+  ASSIGN_OR_RETURN(const DiskSpace space, GetDiskSpace(folder_.path()));
+  const bool fits_now = had_quarantine && space.free > before.free && space.free > total_bytes_;
+  const uint64_t room = space.free + folder_.StoreBytes() + folder_.LogBytes();
+  if (fits_now || room <= total_bytes_ || !discard_) return failure;
+  wire::DiscardRequest request = *discard_;
+  // The disk was too full to start the copy, so only the leader knows its size.
+  if (total_bytes_ == 0) request.set_room_bytes(room);
+  const absl::Status approval = AskToDiscard(leader, partition, request, &discard_context_).status();
+  may_discard_ = approval.ok();
+  if (approval.ok()) return failure;
+  return absl::ResourceExhaustedError(fmt::format("{}. This broker cannot discard its own store first, because {}",
+                                                  ToStd(failure.message()), ToStd(approval.message())));
 }
 
 absl::Status StoreFetch::Verify() const {

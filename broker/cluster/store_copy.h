@@ -30,23 +30,33 @@ absl::Status SendStore(Store& store, const std::string& scratch, bool verify, Sc
 // Fetches a copy into the cluster's folder, on a thread of its own.
 class StoreFetch {
  public:
-  // `on_end` is called on that thread. A copy that ends before `least_sequence` is refused.
+  // `on_end` is called on that thread. A copy that ends before `least_sequence` is refused. `discard` is sent if the
+  // copy fits only in place of this broker's store.
   StoreFetch(std::shared_ptr<grpc::Channel> leader, uint8_t partition, wire::CopyStoreRequest request,
-             uint64_t least_sequence, const ClusterFolder& folder, std::function<void()> on_end);
+             uint64_t least_sequence, std::optional<wire::DiscardRequest> discard, const ClusterFolder& folder,
+             std::function<void()> on_end);
   // Gives up what is under way.
   ~StoreFetch();
 
   // Absent: it goes on. OK: all files are synced and verified, and ClusterFolder::CompleteCopy may follow.
   std::optional<absl::Status> outcome() const;
+  // It has failed for lack of space, and the leader has approved ClusterFolder::DiscardStore.
+  bool may_discard() const { return may_discard_; }
 
  private:
   absl::Status Fetch(const std::shared_ptr<grpc::Channel>& leader, const wire::CopyStoreRequest& request);
   absl::Status Verify() const;
+  // After a copy did not fit. Returns the error to report.
+  absl::Status FindRoom(const std::shared_ptr<grpc::Channel>& leader, uint8_t partition, const absl::Status& failure);
 
   const ClusterFolder& folder_;
   const uint64_t least_sequence_;
+  const std::optional<wire::DiscardRequest> discard_;
+  uint64_t total_bytes_ = 0;
   std::atomic<bool> cancelled_ = false;
+  std::atomic<bool> may_discard_ = false;
   grpc::ClientContext context_;
+  grpc::ClientContext discard_context_;
   mutable Mutex mu_;
   std::optional<absl::Status> outcome_ ABSL_GUARDED_BY(mu_);
   std::thread thread_;

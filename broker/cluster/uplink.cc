@@ -18,7 +18,7 @@ constexpr Span kFetchPause = 5 * kSecond;
 }  // namespace
 
 Uplink::Uplink(const ClusterOptions& options, uint8_t partition, BrokerId self, const ClusterFolder& folder,
-               const EntryLog& log, const repair::Integrity& integrity,
+               const EntryLog& log, const repair::Integrity& integrity, bool was_member,
                std::function<void(wire::FromLeader)> on_message, std::function<void()> wake)
     : partition_(partition),
       self_(self),
@@ -27,7 +27,8 @@ Uplink::Uplink(const ClusterOptions& options, uint8_t partition, BrokerId self, 
       integrity_(integrity),
       credentials_(ClusterCredentials(options.tls)),
       on_message_(std::move(on_message)),
-      wake_(std::move(wake)) {}
+      wake_(std::move(wake)),
+      avoids_replay_(was_member) {}
 
 absl::Status Uplink::Tend(const ClusterRecord& record, absl::FunctionRef<wire::FromFollower::Report()> report,
                           Span now) {
@@ -44,6 +45,7 @@ absl::Status Uplink::Tend(const ClusterRecord& record, absl::FunctionRef<wire::F
     heard_ = connect_at_ = fetch_at_ = now;
   }
   cluster_ = record.cluster;
+  leader_has_commits_ = record.last.sequence > 0;
   if (const std::optional<std::string> end = link_ == nullptr ? std::nullopt : link_->end()) {
     last_end_ = *end;
     link_.reset();
@@ -70,7 +72,12 @@ absl::Status Uplink::LookAtFetch(Span now) {
     if (now > fetch_at_ + kFetchPause) fetch_failure_ = absl::OkStatus();
     return absl::OkStatus();
   }
+  const bool may_discard = fetch_->may_discard();
   fetch_.reset();
+  if (may_discard) {
+    RETURN_IF_ERROR(folder_.DiscardStore());
+    return absl::AbortedError("its store is discarded to make room for a copy");
+  }
   if (outcome->ok()) {
     // Its owner confirms nothing after this, since the log may go with the old store.
     const bool repairs = integrity_.health() != StoreHealth::kIntact;
@@ -79,11 +86,17 @@ absl::Status Uplink::LookAtFetch(Span now) {
     return absl::AbortedError("a copy of the leader's store has arrived");
   }
   fetch_failure_ = *outcome;
+  avoids_replay_ = false;
   // The first copy that fails its verification is requested again at once, so that the leader checks its own store.
   const bool is_corrupt = repair::IsCorruption(*outcome);
   fetch_at_ = is_corrupt && !suspects_leader_ ? now : now + kFetchPause;
   suspects_leader_ |= is_corrupt;
-  return absl::IsResourceExhausted(*outcome) ? folder_.FreeQuarantine() : absl::OkStatus();
+  return absl::OkStatus();
+}
+
+bool Uplink::PrefersCopy() const {
+  return avoids_replay_ && leader_has_commits_ && log_.last().sequence == 0 &&
+         integrity_.health() == StoreHealth::kIntact;
 }
 
 void Uplink::Send(const Progress& progress) {
@@ -98,9 +111,9 @@ void Uplink::OnHeard(wire::FromLeader::Verdict verdict, bool may_copy, Span now)
   last_end_.clear();
   const bool needs_copy = verdict == wire::FromLeader::VERDICT_NEEDS_COPY;
   verdict_ = needs_copy && !may_copy ? wire::FromLeader::VERDICT_FOREIGN : verdict;
-  const bool needs_repair =
-      may_copy && verdict == wire::FromLeader::VERDICT_UNSPECIFIED && integrity_.health() != StoreHealth::kIntact;
-  if (verdict_ != wire::FromLeader::VERDICT_NEEDS_COPY && !needs_repair) {
+  const bool is_corrupt = integrity_.health() != StoreHealth::kIntact;
+  const bool wants_copy = may_copy && verdict == wire::FromLeader::VERDICT_UNSPECIFIED && (is_corrupt || PrefersCopy());
+  if (verdict_ != wire::FromLeader::VERDICT_NEEDS_COPY && !wants_copy) {
     fetch_.reset();
     fetch_failure_ = absl::OkStatus();
   } else if (fetch_ == nullptr && now >= fetch_at_ && !leader_.address.empty()) {
@@ -108,8 +121,13 @@ void Uplink::OnHeard(wire::FromLeader::Verdict verdict, bool may_copy, Span now)
     wire::CopyStoreRequest request;
     request.set_cluster(cluster_);
     request.set_skip_verification(!suspects_leader_);
+    std::optional<wire::DiscardRequest> discard;
+    if (is_corrupt || log_.last().sequence > 0) {
+      discard.emplace().set_cluster(cluster_);
+      discard->set_broker(self_.value());
+    }
     fetch_ = std::make_unique<StoreFetch>(ClusterChannel(leader_.address, credentials_, 5 * kLinkPing), partition_,
-                                          request, log_.base().sequence, folder_, wake_);
+                                          request, log_.base().sequence, std::move(discard), folder_, wake_);
     fetch_at_ = now;
   }
 }

@@ -20,13 +20,14 @@ namespace penstock::broker {
 // when it is told to or its own is corrupt. One thread.
 class Uplink {
  public:
-  // `on_message` and `wake` are called on other threads. The references outlive it.
+  // `on_message` and `wake` are called on other threads. The references outlive it. `was_member`: the data directory
+  // has belonged to a cluster before.
   Uplink(const ClusterOptions& options, uint8_t partition, BrokerId self, const ClusterFolder& folder,
-         const EntryLog& log, const repair::Integrity& integrity, std::function<void(wire::FromLeader)> on_message,
-         std::function<void()> wake);
+         const EntryLog& log, const repair::Integrity& integrity, bool was_member,
+         std::function<void(wire::FromLeader)> on_message, std::function<void()> wake);
 
   // Connects to the record's leader unless that is this broker. `report` is sent now and then. Aborted: a copy is
-  // complete, and replaces the store when that is opened next.
+  // complete, or the store is discarded to make room for one. Either takes effect when the store is opened next.
   absl::Status Tend(const ClusterRecord& record, absl::FunctionRef<wire::FromFollower::Report()> report, Span now);
   void Send(const Progress& progress);
   // A message of the leader has been taken. `may_copy`: the store may be replaced by the cluster's.
@@ -40,11 +41,14 @@ class Uplink {
   wire::FromLeader::Verdict verdict() const { return verdict_; }
   // Null: none is under way.
   const StoreFetch* fetch() const { return fetch_.get(); }
+  // It fetches a copy instead of the entries that the leader sends.
+  bool skips_entries() const { return fetch_ != nullptr && PrefersCopy(); }
   // Of the last copy, until the next one has lasted for a while.
   const absl::Status& fetch_failure() const { return fetch_failure_; }
 
  private:
   absl::Status LookAtFetch(Span now);
+  bool PrefersCopy() const;
 
   const uint8_t partition_;
   const BrokerId self_;
@@ -66,6 +70,9 @@ class Uplink {
   std::unique_ptr<StoreFetch> fetch_;
   Span fetch_at_ = 0;
   absl::Status fetch_failure_;
+  // The store was emptied. Replaying the log could fill the disk again before it reaches the deletions.
+  bool avoids_replay_;
+  bool leader_has_commits_ = false;
   bool suspects_leader_ = false;  // a copy from it has failed
 };
 

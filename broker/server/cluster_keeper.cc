@@ -42,7 +42,7 @@ absl::Status ClusterKeeper::StartMember() {
                                                api_port_, options_.backup.rate, [this] { return EpochNow(); },
                                                hooks_.wake, hooks_.local_state}));
   MutexLock lock(mu_);
-  member->SetShortOfSpace(short_of_space_);
+  member->SetDiskLevel(disk_);
   member_ = std::move(member);
   return absl::OkStatus();
 }
@@ -137,10 +137,20 @@ void ClusterKeeper::AbandonCommit() {
   if (term_ != nullptr) term_->End("it is shutting down");
 }
 
-void ClusterKeeper::SetShortOfSpace(bool is_short) {
+void ClusterKeeper::SetDiskLevel(DiskLevel level) {
   MutexLock lock(mu_);
-  short_of_space_ = is_short;
-  if (member_ != nullptr) member_->SetShortOfSpace(is_short);
+  disk_ = level;
+  if (member_ != nullptr) member_->SetDiskLevel(level);
+}
+
+absl::Status ClusterKeeper::replica_space() const {
+  MutexLock lock(mu_);
+  return member_ == nullptr ? absl::OkStatus() : member_->replica_space();
+}
+
+void ClusterKeeper::RequestReopen(uint64_t compaction_id) {
+  MutexLock lock(mu_);
+  if (member_ != nullptr) member_->RequestReopen(compaction_id);
 }
 
 void ClusterKeeper::SetWarnings(std::vector<std::string> warnings) {
@@ -188,7 +198,12 @@ void ClusterKeeper::Do(const v1::GetClusterRequest& request, Done done) {
   // That says what has happened to the storage.
   if (const absl::Status refusal = Refusal(); view == nullptr) return done(refusal.ok() ? NoMember() : refusal);
   if (!request.own_view() && !LeaderOf(view->refusal)->empty()) return done(view->refusal);
-  done(view->cluster);
+  absl::StatusOr<v1::Cluster> cluster = NoMember();
+  {
+    MutexLock lock(mu_);
+    if (member_ != nullptr) cluster = member_->status();
+  }
+  done(std::move(cluster));
 }
 
 void ClusterKeeper::Do(const v1::BeginClusterRequest& request, Done done) {

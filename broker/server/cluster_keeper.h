@@ -41,8 +41,6 @@ class ClusterKeeper final : public ClusterDoor {
   absl::Status Start(LinkServer& link, int api_port);
   // Starts and ends engines. An error is that of the storage, and no engine runs then. REQUIRES: the store is open.
   absl::Status Look();
-  // Closes and opens the store, and joins again as after a restart. Errors are as for Look.
-  absl::Status Reopen();
   // Lets a follower lead if one is level, and waits for that.
   void Resign();
   // Whether enough followers are connected to commit a write.
@@ -53,7 +51,9 @@ class ClusterKeeper final : public ClusterDoor {
   void Stop();
 
   // As in Member.
-  void SetShortOfSpace(bool is_short);
+  void SetDiskLevel(DiskLevel level);
+  absl::Status replica_space() const;
+  void RequestReopen(uint64_t compaction_id);
   void SetWarnings(std::vector<std::string> warnings);
   void SetCompaction(std::string report, uint64_t erase_log_through);
   Figures figures() const;
@@ -70,6 +70,8 @@ class ClusterKeeper final : public ClusterDoor {
 
  private:
   absl::Status StartMember();
+  // Closes and opens the store, and joins again as after a restart. Errors are as for Look.
+  absl::Status Reopen();
   void EndEngine(const absl::Status& refusal);
   uint64_t EpochNow() const;
   void Steer(Member::Ask ask, Done done);
@@ -86,7 +88,7 @@ class ClusterKeeper final : public ClusterDoor {
   // Others than the owner call the member under the lock, so that none of gRPC's threads destroys it.
   mutable Mutex mu_;
   std::unique_ptr<Member> member_ ABSL_GUARDED_BY(mu_);
-  bool short_of_space_ ABSL_GUARDED_BY(mu_) = false;
+  DiskLevel disk_ ABSL_GUARDED_BY(mu_) = DiskLevel::kRoomy;
 };
 
 }  // namespace penstock::broker

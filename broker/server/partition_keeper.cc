@@ -8,6 +8,7 @@
 #include "broker/api/findings/verdict.h"
 #include "broker/api/sign_out/revocation.h"
 #include "broker/api/stats/recorder.h"
+#include "broker/cluster/discard.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/server/core_scrape.h"
 #include "broker/storage/disk/rocksdb_store.h"
@@ -70,9 +71,10 @@ PartitionKeeper::PartitionKeeper(const BrokerOptions& options, uint8_t number, H
 absl::Status PartitionKeeper::Open() {
   RETURN_IF_ERROR(partition_.OpenFolder());
   disk_guard_ = std::make_unique<DiskGuard>(partition_.folder()->path(), options_);
-  const absl::Status opened = partition_.OpenStore();
+  absl::Status opened = partition_.OpenStore();
   // What an earlier broker has kept may be enough for this one to finish tasks.
-  return absl::IsResourceExhausted(opened) && disk_guard_->MakeRoom() ? partition_.OpenStore() : opened;
+  if (absl::IsResourceExhausted(opened) && disk_guard_->MakeRoom()) opened = partition_.OpenStore();
+  return absl::IsResourceExhausted(opened) && DiscardIfPossible() ? partition_.OpenStore() : opened;
 }
 
 absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access) {
@@ -212,7 +214,13 @@ void PartitionKeeper::LookAtDisk() {
     health = partition_.store()->GetHealth();
   }
   DiskSpace space;
-  const absl::Status refuse = disk_guard_ != nullptr ? disk_guard_->Judge(health, &space) : partition_.paused();
+  absl::Status refuse = disk_guard_ != nullptr ? disk_guard_->Judge(health, &space) : partition_.paused();
+  if (cluster_ != nullptr) {
+    const bool is_critical = space.free < options_.DiskWatermark(space.total) / 4;
+    disk_level_ = disk_gauge_.Update(!refuse.ok(), is_critical, ToMicros(ElapsedNow()));
+    cluster_->SetDiskLevel(disk_level_);
+    refuse.Update(cluster_->replica_space());
+  }
   bool turned;
   {
     MutexLock lock(mu_);
@@ -223,7 +231,6 @@ void PartitionKeeper::LookAtDisk() {
     enqueues_refused_ = refuse;
   }
   partition_.door().RefuseEnqueues(refuse);
-  if (cluster_ != nullptr) cluster_->SetShortOfSpace(!refuse.ok());
   if (!turned || !partition_.paused().ok()) return;
   if (refuse.ok()) {
     LogFor("server").info("enqueues accepted again free={}", FormatSize(space.free));
@@ -246,8 +253,8 @@ void PartitionKeeper::LookAtIntegrity() {
     MutexLock lock(mu_);
     if (repair::IsCorruption(storage_.status))
       integrity.Report(StoreHealth::kCorrupt, ToStd(storage_.status.message()));
-    if (enqueues_refused_.ok()) return;
   }
+  if (disk_level_ < DiskLevel::kShort) return;
   const absl::Status freed = ClusterFolder(*partition_.folder()).FreeQuarantine();
   if (!freed.ok()) LogFor("cluster").error("cannot delete the quarantined store error=\"{}\"", ToStd(freed.message()));
 }
@@ -282,6 +289,7 @@ absl::Status PartitionKeeper::Return() {
     // At once: workers wait for their outcomes to be taken. Enqueues have to wait for real space.
     LookAtDisk();
   } else {
+    DiscardIfPossible();
     // Not at once, and not again and again: a disk that is full stays so for a while.
     const absl::Duration now = ElapsedNow();
     pause_ = now - began_anew_ > kStable ? kHousekeeping : std::min(pause_ * 2, kPauseMax);
@@ -294,9 +302,21 @@ absl::Status PartitionKeeper::Return() {
   return Resume();
 }
 
+bool PartitionKeeper::DiscardIfPossible() {
+  if (!options_.cluster.on() || partition_.folder() == nullptr || partition_.store() != nullptr) return false;
+  const DataDir& data = *partition_.folder();
+  // A copy that barely fits would fill the disk again.
+  const uint64_t spare = options_.DiskWatermark(GetDiskSpace(data.path()).value_or(DiskSpace()).total) / 2;
+  const absl::Status status = DiscardFullStore(data, options_.cluster, partition_.number(), spare);
+  if (!status.ok()) {
+    LogFor("cluster").warn("the disk is full, but the store is kept reason=\"{}\" partition={}",
+                           ToStd(status.message()), partition_.number());
+  }
+  return status.ok();
+}
+
 absl::Status PartitionKeeper::Reopen() {
   LogFor("store").info("reopening the store to finish a compaction partition={}", partition_.number());
-  if (cluster_ != nullptr) return cluster_->Reopen();
   Leave(absl::UnavailableError("it is reopening its store to finish a compaction"));
   return Resume();
 }

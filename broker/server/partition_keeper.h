@@ -96,6 +96,8 @@ class PartitionKeeper final : public BrokerFacts {
   void Leave(const absl::Status& failure);
   // After Leave: waits unless the reserve makes room at once, then begins anew.
   absl::Status Return();
+  // In a cluster, after the disk has filled up: lets a copy replace the closed store. False: the store is kept.
+  bool DiscardIfPossible();
   // Opens the store if it is closed, and starts an engine or joins the cluster.
   absl::Status Resume();
   // For a compaction.
@@ -123,6 +125,8 @@ class PartitionKeeper final : public BrokerFacts {
   // The housekeeper's: how long it waits before it begins anew, and when it did so last.
   absl::Duration pause_;
   absl::Duration began_anew_ = -absl::InfiniteDuration();
+  DiskGauge disk_gauge_;
+  DiskLevel disk_level_ = DiskLevel::kRoomy;
 
   mutable Mutex mu_;
   CondVar changed_;

@@ -32,11 +32,12 @@ penstock_check(cluster_orchestration COMMAND ${here}/orchestration_test.py FULL_
 penstock_check(cluster_stats COMMAND ${here}/stats_test.py FULL_ONLY FILTER unittest ${options})
 penstock_check(cluster_metrics COMMAND ${here}/metrics_test.py FULL_ONLY FILTER unittest ${options})
 penstock_check(cluster_backups COMMAND ${here}/backups_test.py DEFAULT OwnDirectories Corruption FILTER unittest TIMEOUT 900 ${options})
-penstock_check(cluster_restore COMMAND ${here}/restore_test.py DEFAULT Partitions Standalone FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_restore COMMAND ${here}/restore_test.py DEFAULT Partitions Standalone Recovery FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_offsite COMMAND ${here}/offsite_test.py Directory FILTER unittest REQUIRES rclone ${options})
-penstock_check(cluster_offsite_s3 COMMAND ${here}/offsite_test.py S3 FULL_ONLY TIMEOUT 900 REQUIRES rclone micromamba ${options})
+penstock_check(cluster_offsite_s3 COMMAND ${here}/offsite_test.py S3 BucketKey FULL_ONLY TIMEOUT 900 REQUIRES rclone micromamba ${options})
 penstock_check(cluster_partition_changes COMMAND ${here}/partition_changes_test.py DEFAULT Patterns FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_placement COMMAND ${here}/placement_test.py IMPORTS features/workflows FILTER unittest ${options})
+penstock_check(cluster_disks COMMAND ${here}/disks_test.py DEFAULT Quick FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_zones COMMAND ${here}/zones_test.py DEFAULT Drain FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 42
   REQUIRES ip ${options})
@@ -52,6 +53,7 @@ penstock_check(cluster_upgrade COMMAND ${here}/upgrade.py FULL_ONLY TIMEOUT 5400
 penstock_check(cluster_status COMMAND ${here}/status_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
 penstock_check(cluster_status_hosts COMMAND ${here}/status_hosts_test.py FULL_ONLY FILTER unittest REQUIRES ip ${options})
 penstock_check(cluster_etcd_auth COMMAND ${here}/etcd_auth_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
+penstock_check(cluster_foreign_etcd COMMAND ${here}/foreign_etcd_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
 penstock_check(container_environment COMMAND ${here}/container_test.py FULL_ONLY AREA server BUILDS programs FILTER unittest
   REQUIRES root)
 penstock_check(program_settings COMMAND ${here}/program_settings_test.py AREA worker BUILDS programs crashing_plugin FILTER unittest

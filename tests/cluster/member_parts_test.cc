@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "broker/cluster/addresses.h"
+#include "broker/cluster/disk_space.h"
 #include "broker/cluster/format_upgrade.h"
 #include "broker/cluster/peers.h"
 #include "broker/cluster/term.h"
@@ -22,6 +23,7 @@ namespace penstock::broker {
 namespace {
 
 using ::testing::ElementsAre;
+using ::testing::HasSubstr;
 
 // A commit as the core makes it.
 CoreBatch CommitAfter(const CommitId& before) {
@@ -235,6 +237,185 @@ TEST_F(PeersTest, ANameIsFreeAgainWhenItsBrokerHasGone) {
 TEST_F(PeersTest, ABrokerOfAnotherClusterIsNoCopy) {
   Report(1, b_, log_.last(), kCluster + 1);
   EXPECT_EQ(replica_.follower(b_.id), nullptr);
+}
+
+// The leader a with the followers b and c, which are in sync. Commits need two replicas.
+class FollowersTest : public ::testing::Test {
+ protected:
+  struct Remote {
+    BrokerCard card;
+    uint64_t stream = 0;
+    DiskLevel disk = DiskLevel::kRoomy;
+  };
+
+  FollowersTest() {
+    record_.cluster = 5;
+    record_.epoch = 7;
+    record_.copies = 2;
+    record_.leader = c_.card.id;
+    record_.last = log_.last();
+    record_.brokers = {Rules().card, b_.card, c_.card};
+    while (replica_.led_epoch() == 0) Run(Replica::kStepEvery);
+    ReportBoth();
+  }
+  static Replica::Options Rules() {
+    Replica::Options rules;
+    rules.card = {rules.self = BrokerId(1), "a", "a:1", "a:2"};
+    return rules;
+  }
+  void Run(Span time) {
+    now_ += time;
+    for (const RecordRequest& request : replica_.Step(now_, 0).requests) {
+      if (request.change) record_ = *request.change;
+      revision_ += request.change.has_value();
+      replica_.OnAnswer({request.number, revision_, record_}, now_);
+    }
+  }
+  void Report(const Remote& remote, const CommitId& has) {
+    wire::FromFollower message;
+    message.mutable_report()->set_cluster(record_.cluster);
+    message.mutable_report()->set_short_of_space(remote.disk >= DiskLevel::kShort);
+    message.mutable_report()->set_recently_short(remote.disk >= DiskLevel::kRecentlyShort);
+    ToWire(remote.card, message.mutable_report()->mutable_card());
+    ToWire(Progress{{}, {}, record_.epoch, has, has}, message.mutable_progress());
+    peers_.OnMessage(remote.stream, message, 0, log_.last().sequence, now_);
+  }
+  void ReportBoth() {
+    Report(b_, log_.last());
+    Report(c_, log_.last());
+  }
+  // With the confirmation of only this follower.
+  CommitId Commit(const Remote& holder) {
+    replica_.Commit(NextEntry(log_.last(), record_.epoch, 1), now_);
+    replica_.OnSynced(log_.last(), now_);
+    Report(holder, log_.last());
+    Run(kMilli);
+    EXPECT_EQ(record_.last, log_.last());
+    return log_.last();
+  }
+  void RunTwoHeartbeats() {
+    for (int beat = 0; beat < 2; ++beat) Run(Rules().beat_every);
+  }
+  void Drain() {
+    replica_.SetDrained("a", true);
+    Run(Rules().beat_every);
+  }
+  bool IsInSync(const Remote& remote) const { return peers_.IsLevel(remote.card.id, now_); }
+  absl::Status Space() const { return CheckReplicaSpace(replica_, peers_, now_); }
+  std::string NextLeader(DiskLevel own) const {
+    const Peers::Peer* const next = BetterLeader(replica_, peers_, own, now_);
+    return next == nullptr ? "a" : next->card.name;
+  }
+
+  Remote b_{{BrokerId(2), "b", "b:1", "b:2"}, 1};
+  Remote c_{{BrokerId(3), "c", "c:1", "c:2"}, 2};
+  Span now_ = kHour;
+  ClusterRecord record_;
+  int64_t revision_ = 1;
+  MemoryLog log_{{100, 7, 1}};
+  Replica replica_{Rules(), log_, 100, now_};
+  Peers peers_{Rules().card, replica_, kSecond, [](uint64_t, const wire::FromLeader&) {}};
+};
+
+TEST_F(FollowersTest, ReachingAnOldCommitIsNotBeingInSync) {
+  const CommitId before = log_.last();
+  const CommitId old = Commit(b_);
+  Report(c_, before);
+  Commit(b_);
+  Run(2 * kSecond);
+  Report(c_, old);
+  EXPECT_FALSE(IsInSync(c_));
+  Report(c_, log_.last());
+  EXPECT_TRUE(IsInSync(c_));
+}
+
+TEST_F(FollowersTest, AFollowerThatReconnectsMustCatchUpFirst) {
+  const CommitId before = log_.last();
+  const CommitId missed = Commit(b_);
+  c_.stream = 3;
+  Report(c_, before);
+  EXPECT_FALSE(IsInSync(c_));
+  Commit(b_);
+  Report(c_, missed);
+  EXPECT_TRUE(IsInSync(c_));
+}
+
+TEST_F(FollowersTest, AFollowerThatHasLostEntriesIsNotInSync) {
+  const CommitId before = log_.last();
+  Commit(c_);
+  c_.stream = 3;
+  Report(c_, before);
+  EXPECT_FALSE(IsInSync(c_));
+  EXPECT_EQ(replica_.follower(c_.card.id)->synced, before.sequence);
+}
+
+TEST_F(FollowersTest, AFullDiskKeepsTheLogForAFollowerThatRestarts) {
+  Commit(b_);
+  peers_.OnEnd(c_.stream);
+  EXPECT_EQ(peers_.WantedAfter(now_ + 10 * kSecond), 100u);
+  EXPECT_EQ(peers_.WantedAfter(now_ + kHour), UINT64_MAX);
+}
+
+TEST_F(FollowersTest, EnqueuesStopWhenCommitsDependOnAFullFollower) {
+  c_.disk = DiskLevel::kShort;
+  ReportBoth();
+  EXPECT_TRUE(Space().ok());
+  peers_.OnEnd(b_.stream);
+  EXPECT_THAT(std::string(Space().message()), HasSubstr("on broker c;"));
+  peers_.OnEnd(c_.stream);
+  EXPECT_TRUE(Space().ok());
+  peers_.OnStopped(c_.card.id, "it is full", now_);
+  EXPECT_TRUE(absl::IsResourceExhausted(Space()));
+  replica_.LowerCopies(1);
+  Run(Rules().beat_every);
+  EXPECT_TRUE(Space().ok());
+}
+
+TEST_F(FollowersTest, AFullLeaderHandsOverOnlyIfEnoughOthersHaveHadRoomForAMinute) {
+  EXPECT_EQ(NextLeader(DiskLevel::kRecentlyShort), "a");
+  EXPECT_EQ(NextLeader(DiskLevel::kShort), "b");
+  DiskGauge gauge;
+  for (const Span since : {Span{0}, 59 * kSecond, kMinute}) {
+    c_.disk = gauge.Update(/*is_short=*/since == 0, /*is_critical=*/false, since);
+    ReportBoth();
+    EXPECT_EQ(NextLeader(DiskLevel::kShort), since < kMinute ? "a" : "b") << since;
+  }
+}
+
+TEST_F(FollowersTest, ADrainWorksWhileAllDisksAreFull) {
+  Drain();
+  b_.disk = c_.disk = DiskLevel::kShort;
+  ReportBoth();
+  EXPECT_EQ(NextLeader(DiskLevel::kShort), "b");
+  EXPECT_EQ(NextLeader(DiskLevel::kRoomy), "b");
+}
+
+TEST_F(FollowersTest, ADrainedLeaderStaysIfItsSuccessorWouldHandBack) {
+  replica_.SetDrained("c", true);
+  Drain();
+  b_.disk = DiskLevel::kRecentlyShort;
+  ReportBoth();
+  EXPECT_EQ(NextLeader(DiskLevel::kRoomy), "a");
+}
+
+TEST_F(FollowersTest, ADiscardWaitsForOtherCopiesOfAllThatTheFollowerHas) {
+  Commit(c_);
+  const DiscardApproval approval(replica_, c_.card.id);
+  RunTwoHeartbeats();
+  EXPECT_TRUE(approval.IsLikely(peers_, now_));
+  EXPECT_FALSE(approval.TryGrant(peers_, now_));
+  Report(b_, log_.last());
+  EXPECT_TRUE(approval.TryGrant(peers_, now_));
+}
+
+TEST_F(FollowersTest, TwoFollowersDoNotDiscardOnEachOthersAccount) {
+  const DiscardApproval of_b(replica_, b_.card.id);
+  const DiscardApproval of_c(replica_, c_.card.id);
+  EXPECT_FALSE(of_b.TryGrant(peers_, now_));  // a may have been deposed
+  RunTwoHeartbeats();
+  EXPECT_TRUE(of_b.TryGrant(peers_, now_));
+  ReportBoth();
+  EXPECT_FALSE(of_c.TryGrant(peers_, now_));
 }
 
 // The upgraded broker a has claimed a term from c. b is the third broker.

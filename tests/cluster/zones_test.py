@@ -50,6 +50,15 @@ class Drain(DrainCase):
 
 
 class DrainInDepth(DrainCase):
+    def test_the_last_undrained_broker_cannot_be_forgotten(self):
+        cluster = self.begin()
+        self.ok("cluster", "drain", "a", "b")
+        cluster.end("c")
+        cluster.await_well("a", "b")
+        self.refused(6, "c is the only broker that is not drained", "cluster", "forget", "c")
+        self.ok("cluster", "undrain", "a")
+        until("c is forgotten", lambda: cluster.penstock("cluster", "forget", "c").returncode == 0)
+
     def test_a_drained_broker_passes_on_the_only_copy_of_the_last_commit(self):
         cluster = self.begin()
         self.ok("cluster", "drain", "a")
