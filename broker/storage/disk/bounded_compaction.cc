@@ -19,7 +19,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kSpaceCheckInterval(5);
 
-// Includes unfinished files, but not the space that RocksDB preallocates for them.
+// Includes unfinished files. They take no more space than their size, because the store preallocates none for them.
 absl::StatusOr<uint64_t> TableFileBytes(const std::string& directory) {
   std::vector<rocksdb::Env::FileAttributes> files;
   RETURN_IF_ERROR(ToStatus(rocksdb::Env::Default()->GetChildrenFileAttributes(directory, &files)));

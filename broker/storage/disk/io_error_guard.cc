@@ -129,6 +129,14 @@ class GuardedFileSystem final : public rocksdb::FileSystemWrapper {
     return create();
   }
 
+  // RocksDB would reserve up to 141 MiB for each output file, however small it turns out. Commits may need that space.
+  rocksdb::FileOptions OptimizeForCompactionTableWrite(const rocksdb::FileOptions& options,
+                                                       const rocksdb::ImmutableDBOptions& db) const override {
+    rocksdb::FileOptions optimized = target()->OptimizeForCompactionTableWrite(options, db);
+    optimized.allow_fallocate = false;
+    return optimized;
+  }
+
   IOStatus NewDirectory(const std::string& path, const IOOptions& options,
                         std::unique_ptr<rocksdb::FSDirectory>* directory, IODebugContext* debug) override {
     IOStatus status = target()->NewDirectory(path, options, directory, debug);
