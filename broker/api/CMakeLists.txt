@@ -31,6 +31,7 @@ penstock_library(penstock_api
     sign_out/revocation.cc
     sign_out/revocation_list.cc
   UNIT
+    bulk/all_queues_scan.cc
     bulk/bulk_calls.cc
     bulk/bulk_core.cc
     bulk/bulk_move.cc
@@ -42,6 +43,7 @@ penstock_library(penstock_api
     search/block_window.cc
     search/cursor.cc
     search/page_builder.cc
+    search/run_page.cc
     search/search_calls.cc
     workers/convert_worker.cc
     workers/delivery_wire.cc

@@ -9,7 +9,8 @@
 namespace penstock::broker::web {
 
 // Rejects a bulk deletion of completed tasks whose only identifiers are empty strings, as from an unset shell variable.
-// It would erase the whole queue. Only the request's JSON tells an empty field from an omitted one.
+// It would erase the whole queue. Likewise rejects any deletion with an empty queue, which would cover all queues. Only
+// the request's JSON tells an empty field from an omitted one.
 absl::Status RejectEmptyErasure(std::string_view json, const google::protobuf::Message& request);
 
 }  // namespace penstock::broker::web

@@ -59,6 +59,9 @@ absl::StatusOr<int> RunBulk(CommandContext& context, const BulkArguments& argume
   v1::BulkJobSpec spec = arguments.spec;
   *spec.mutable_filter() = MakeFilter(arguments.filter, context.Now());
   RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*is_job=*/true));
+  if (spec.filter().queue().empty() && spec.filter().tag().empty() && spec.action() == v1::BULK_ACTION_DELETE) {
+    return absl::InvalidArgumentError("--queue is required, unless you delete by --tag");
+  }
   BulkRunOptions options = arguments;
   if (arguments.ids_file) RETURN_IF_ERROR(ReadIds(context, *arguments.ids_file, &options.ids));
   if (spec.action() == v1::BULK_ACTION_DELETE) NoteOmittedStates(context, spec);
@@ -78,7 +81,11 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
   }
   AddTaskFilterOptions(command, &arguments.filter);
   if (action != v1::BULK_ACTION_CANCEL) command.remove_option(command.get_option("--worker"));
-  command.get_option("--queue")->required();
+  if (action == v1::BULK_ACTION_DELETE) {
+    command.get_option("--queue")->check(RejectEmpty)->description("Filter by queue [with --tag: all queues]");
+  } else {
+    command.get_option("--queue")->required();
+  }
   AddTexts(
       command, "--id", [ids = &arguments.ids](const std::string& id) { ids->push_back(id); }, "TASK",
       "Only this task; may be repeated");
@@ -116,6 +123,10 @@ Style JobStyle(v1::BulkJobState state) {
   }
 }
 
+std::string QueueOfJob(const v1::BulkJobSpec& spec) {
+  return spec.filter().queue().empty() ? "(all)" : spec.filter().queue();
+}
+
 // "2/s", "0.5/s".
 std::string RateText(double rate) {
   return fmt::format("{}/s", rate >= 10 ? FormatRate(rate) : fmt::format("{:.3g}", rate));
@@ -128,7 +139,7 @@ std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
   facts.Add("state", Paint(BulkStateWord(job.state()), JobStyle(job.state()), context.Color()));
   facts.Add("error", Printable(job.error()));
   facts.Add("action", ActionWord(spec.action()) + (spec.dry_run() ? " (dry run: no tasks are changed)" : ""));
-  facts.Add("queue", Printable(spec.filter().queue()));
+  facts.Add("queue", Printable(QueueOfJob(spec)));
   facts.Add("target", Printable(spec.target_queue()));
   if (spec.has_target_release())
     facts.Add("release", spec.target_release().empty() ? "none" : Printable(spec.target_release()));
@@ -149,7 +160,7 @@ std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
 Row JobRow(const v1::BulkJob& job, absl::Time now) {
   return {{{.title = "ID"}, {job.job_id(), Style::kBold}},
           {{.title = "ACTION"}, ActionWord(job.spec().action()) + (job.spec().dry_run() ? " (dry run)" : "")},
-          {{.title = "QUEUE", .shrink_to = 10}, job.spec().filter().queue()},
+          {{.title = "QUEUE", .shrink_to = 10}, QueueOfJob(job.spec())},
           {{.title = "STATE"}, {BulkStateWord(job.state()), JobStyle(job.state())}},
           {{.title = "SEEN", .right = true, .optional = 1}, FormatCount(job.seen())},
           {{.title = "FITTED", .right = true}, FormatCount(job.matched())},
@@ -214,7 +225,7 @@ void AddBulkCommands(const CommandGroup& root) {
                 "penstock bulk retry --queue mail --state retryable --limit 10");
   AddBulkAction(group, v1::BULK_ACTION_DELETE,
                 "Delete waiting, dead and cancelled tasks, and completed tasks on request", DeletableStates(),
-                "penstock bulk delete --queue mail --tag customer-42 --all-states --dry-run\n"
+                "penstock bulk delete --tag customer-42 --all-states --dry-run\n"
                 "penstock bulk delete --queue mail --state dead --created-before 7d --detach --yes");
 
   AddBulkAction(group, v1::BULK_ACTION_RERUN, "Enqueue new tasks with the input of finished tasks",

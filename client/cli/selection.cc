@@ -38,7 +38,7 @@ absl::StatusOr<v1::BulkJob> StartJob(CommandContext& context, const v1::BulkJobS
 absl::StatusOr<v1::BulkJob> CountTasks(CommandContext& context, v1::BulkJobSpec spec,
                                        const std::vector<std::string>& ids) {
   spec.set_dry_run(true);
-  spec.set_keep_selection(true);
+  spec.set_keep_selection(!spec.filter().queue().empty());
   spec.clear_rate();
   ASSIGN_OR_RETURN(const v1::BulkJob started, StartJob(context, spec, ids));
   return WaitUntilDone(context, started);
@@ -54,6 +54,11 @@ absl::Status ConfirmJob(CommandContext& context, bool yes, const v1::BulkJobSpec
     return context.Confirm(yes, "This will " + change + ".", queue);
   }
   const std::string action = Word(v1::BulkAction_Name(spec.action()), "BULK_ACTION_");
+  if (queue.empty()) {
+    return context.Confirm(yes,
+                           fmt::format("This will {} {} in all queues: {}.", action, tasks, Describe(spec.filter())),
+                           spec.filter().tag());
+  }
   return context.Confirm(
       yes, fmt::format("This will {} {} in queue {}: {}.", action, tasks, queue, Describe(spec.filter())), queue);
 }
@@ -90,11 +95,13 @@ absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::Bulk
     }
   }
   if (confirms) RETURN_IF_ERROR(ConfirmJob(context, options.yes, spec, tasks));
+  // A deletion in all queues follows tasks that move after the count, so it has no selection.
+  const bool selected = counts && !spec.filter().queue().empty();
   ASSIGN_OR_RETURN(const v1::BulkJob job,
-                   counts ? StartJob(context, spec, {}, counted.job_id()) : StartJob(context, spec, options.ids));
+                   selected ? StartJob(context, spec, {}, counted.job_id()) : StartJob(context, spec, options.ids));
   ASSIGN_OR_RETURN(const int code, ReportBulkJob(context, job, options.detach));
   // Tasks that were running during the count are not in the job's selection.
-  return code == kExitOk && !spec.dry_run() && counted.running() > 0 ? int{kExitPartial} : code;
+  return code == kExitOk && !spec.dry_run() && selected && counted.running() > 0 ? int{kExitPartial} : code;
 }
 
 absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::TaskFilter& filter, uint64_t limit,

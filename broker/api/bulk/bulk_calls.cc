@@ -55,6 +55,17 @@ absl::Status CheckTargetQueue(const v1::BulkJobSpec& spec, const ApiLimits& limi
   return CheckPartition(at, spec.target_queue(), limits);
 }
 
+absl::Status CheckOmittedQueue(const v1::BulkJobSpec& spec, const ApiLimits& limits) {
+  const FieldPath at("spec.filter.queue");
+  if (!spec.filter().queue().empty()) return absl::OkStatus();
+  if (spec.action() != v1::BULK_ACTION_DELETE || spec.filter().tag().empty()) {
+    return BadField(at, "is required, except in a deletion by tag");
+  }
+  if (spec.keep_selection()) return BadField(at, "is required with keep_selection");
+  if (limits.placement.divided()) return BadField(at, "is required, because a job cannot span partitions");
+  return absl::OkStatus();
+}
+
 absl::Status CheckTargetRelease(const v1::BulkJobSpec& spec) {
   const FieldPath at("spec.target_release");
   if (spec.action() != v1::BULK_ACTION_SET_RELEASE) {
@@ -77,8 +88,9 @@ void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBul
   absl::StatusOr<BulkOrder> order = ToOrder(request, api.context.limits, api.context.ReadingNow().now);
   if (!order.ok()) return call.End(order.status());
   const v1::TaskFilter& filter = order->spec.filter();
-  if ((!filter.text().empty() || !filter.dead_letter_source().empty()) && !order->spec.dry_run()) {
-    // An older broker that took over the job would ignore the field.
+  if ((!filter.text().empty() || !filter.dead_letter_source().empty()) && !order->spec.dry_run() &&
+      !filter.queue().empty()) {
+    // An older broker that took over the job would ignore the field. It fails a job without a queue.
     return call.End(
         BadField(FieldPath(filter.text().empty() ? "spec.filter.dead_letter_source" : "spec.filter.text"),
                  "is only allowed in a dry run; set keep_selection, and pass the job to StartSelectedBulkJob"));
@@ -94,6 +106,9 @@ void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBul
 
 absl::Status AddSelection(const v1::StartSelectedBulkJobRequest& request, BulkOrder* order) {
   constexpr int kTaskIdsMax = 100'000;
+  if (request.spec().filter().queue().empty()) {
+    return BadField(FieldPath("spec.filter.queue"), "is required when selecting tasks by ID or unique key");
+  }
   const bool by_key = !request.spec().filter().unique_key().empty();
   const std::array given = {!request.task_ids().empty(), !request.seen_tasks().empty(),
                             !request.dry_run_job_id().empty()};
@@ -160,6 +175,11 @@ void StopBulkJob(Api& api, const v1::StopBulkJobRequest& request, v1::StopBulkJo
 
 // --- scopes and routes ---
 
+std::string ScopeOfBulkJob(const v1::BulkJob& job) {
+  const std::string& queue = job.spec().filter().queue();
+  return queue.empty() ? std::string(kAllQueues) : queue;
+}
+
 NameLookup LookUpBulkJob(const std::string& job_id) {
   auto request = std::make_shared<v1::GetBulkJobRequest>();
   request->set_job_id(job_id);
@@ -167,9 +187,7 @@ NameLookup LookUpBulkJob(const std::string& job_id) {
 }
 
 void FindQueuesOfBulkJob(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
-  const auto queues_of = [](const v1::GetBulkJobResponse& found) {
-    return QueueNames{found.job().spec().filter().queue()};
-  };
+  const auto queues_of = [](const v1::GetBulkJobResponse& found) { return QueueNames{ScopeOfBulkJob(found.job())}; };
   FindQueuesBy<v1::GetBulkJobResponse>(api, *LookUpBulkJob(id).request, max_age, queues_of, std::move(done));
 }
 
@@ -194,6 +212,8 @@ void ClaimStartBulkJob(const v1::StartBulkJobRequest& request, Claim* claim) {
     if (!spec.target_queue().empty()) claim->enqueues_into = spec.target_queue();
   }
   ClaimTaskFilter(spec.filter(), claim);
+  // With fewer permissions, the job would either miss tasks or reveal them.
+  if (spec.filter().queue().empty()) claim->queues = {std::string(kAllQueues)};
 }
 
 void ClaimSelectedBulkJob(const v1::StartSelectedBulkJobRequest& request, Claim* claim) {
@@ -202,7 +222,7 @@ void ClaimSelectedBulkJob(const v1::StartSelectedBulkJobRequest& request, Claim*
 
 void FilterBulkJobs(const Grant& grant, v1::ListBulkJobsResponse* response) {
   KeepItems(response->mutable_jobs(),
-            [&](const v1::BulkJob& job) { return grant.Allows(Right::kRead, job.spec().filter().queue()); });
+            [&](const v1::BulkJob& job) { return grant.Allows(Right::kRead, ScopeOfBulkJob(job)); });
 }
 
 absl::Status MergeBulkJobs(const v1::ListBulkJobsRequest&, const PartAnswers& answers, const ApiLimits&,
@@ -251,9 +271,9 @@ absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJob
   v1::TaskFilter fields = spec.filter();
   if (erases) fields.add_states(v1::TASK_STATE_RUNNING);  // to report them
   if (leaves_not_due) fields.add_states(v1::TASK_STATE_SCHEDULED);
-  ASSIGN_OR_RETURN(TaskFilter filter, TaskFilter::Make(FieldPath(at, "filter"), fields, limits));
-  // An erasure must not miss a task that finishes while it runs.
-  if (erases) filter.set_created_by(begin);
+  ASSIGN_OR_RETURN(TaskFilter filter, TaskFilter::MakeForAnyQueue(FieldPath(at, "filter"), fields, limits));
+  // An erasure must not miss a task that finishes while it runs, nor one that moves between its queues.
+  if (erases && !fields.queue().empty()) filter.set_created_by(begin);
   // What a retry did not help is not retried again and again by the same job, and a task that dies later is not
   // deleted. One that failed meanwhile is cancelled all the same.
   const bool takes_all = spec.action() == v1::BULK_ACTION_CANCEL || spec.action() == v1::BULK_ACTION_SET_RELEASE;
@@ -285,6 +305,7 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
         "BULK_ACTION_SET_RELEASE");
   }
   if (!spec.has_filter()) return BadField(FieldPath(at, "filter"), "is required");
+  RETURN_IF_ERROR(CheckOmittedQueue(spec, limits));
   if (spec.keep_selection() && !spec.dry_run()) return BadField(FieldPath(at, "keep_selection"), "requires dry_run");
   if (spec.rate() != 0) RETURN_IF_ERROR(CheckReal(FieldPath(at, "rate"), spec.rate(), kRateMin, kRateMax));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "reason"), spec.reason(), 0, limits.text));

@@ -71,11 +71,12 @@ absl::StatusOr<std::vector<CheckedTask>> ReadFates(const BulkInquiry& inquiry, T
     RETURN_IF_ERROR(status);
     ASSIGN_OR_RETURN(const bool fits, inquiry.filter->Fits(task, reader));
     const bool changed = inquiry.selection != nullptr && inquiry.selection->HasChanged(snapshot->task, task);
-    const bool wanted = fits && !changed && task.spec().queue() == inquiry.filter->queue();
+    const std::string& queue = inquiry.filter->queue();
+    const bool wanted = fits && !changed && (queue.empty() || task.spec().queue() == queue);
     BulkFate fate = FateOf(inquiry.spec, &task, wanted, inquiry.leaves_not_due);
     const std::string& key = task.spec().key();
     if (fate == BulkFate::kToChange && !key.empty() && !keys.insert(key).second) fate = BulkFate::kToChangeInOrder;
-    fates.push_back({fate, task.state()});
+    fates.push_back({fate, task.state(), task.spec().queue()});
   }
   return fates;
 }
@@ -97,8 +98,8 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   if (stopping_ || !here_) return refuse(StoppingError());
   AdoptSelectedStates(&order);
   if (same != jobs_.end()) {
-    if (erasure::Redacted(same->second->view.spec()).SerializeAsString() !=
-            erasure::Redacted(order.spec).SerializeAsString() ||
+    if (erasure::Scrubbed(same->second->view.spec()).SerializeAsString() !=
+            erasure::Scrubbed(order.spec).SerializeAsString() ||
         same->second->selection_hash != order.selection_hash) {
       return refuse(BadField(FieldPath("request_id"), "was already used to start a job with a different spec"));
     }
@@ -145,6 +146,7 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   job->starting.push_back(std::move(done));
   jobs_.emplace(job->view.job_id(), job);
   if (job->moves()) return PrepareMove(job, !order.spec.target_queue().empty(), effects);
+  if (job->spans_queues()) return Put(job, &BulkCore::OnStarted, effects);
   if (job->erases()) return PrepareErase(job, order.spec.filter().queue(), effects);
   // The core tells whether there is such a queue.
   ListLanesCommand queue;
@@ -194,9 +196,9 @@ void BulkCore::AdoptSelectedStates(BulkOrder* order) const {
 
 absl::StatusOr<BulkCore::Job> BulkCore::DryRunOf(const BulkOrder& order) const {
   ASSIGN_OR_RETURN(Job dry_run, Find(order.dry_run_id));
-  const v1::BulkJobSpec spec = erasure::Redacted(dry_run->view.spec());
+  const v1::BulkJobSpec spec = erasure::Scrubbed(dry_run->view.spec());
   if (!spec.keep_selection() || spec.action() != order.spec.action() ||
-      spec.filter().SerializeAsString() != erasure::Redacted(order.spec).filter().SerializeAsString()) {
+      spec.filter().SerializeAsString() != erasure::Scrubbed(order.spec).filter().SerializeAsString()) {
     return absl::FailedPreconditionError(
         "dry_run_job_id must name a dry run with keep_selection and the same action and filter");
   }
@@ -343,10 +345,12 @@ absl::Duration BulkCore::Advance(const Now& now, const Job& job, BulkEffects* ef
         return Advance(now, job, effects);
       } else {
         job->step = Step::kLooking;
-        effects->looks.push_back({job->filter, job->next, job->PageSize(), [this, job](absl::StatusOr<TaskPage> page) {
-                                    OnPage(job, std::move(page));
-                                    return true;
-                                  }});
+        const auto on_page = [this, job](absl::StatusOr<TaskPage> page) {
+          OnPage(job, std::move(page));
+          return true;
+        };
+        effects->looks.push_back(
+            {job->filter, job->next, job->PageSize(), on_page, ToMicros(now.wall), job->view.spec().dry_run()});
       }
       break;
     case Step::kKeep:
@@ -501,6 +505,9 @@ void BulkCore::WaitOrFail(const Job& job, const absl::Status& status) {
 
 void BulkCore::Put(const Job& job, OnPut on_put, BulkEffects* effects) {
   PutRecordsCommand command = job->ToCommand();
+  if (job->step == BulkJob::Step::kEnding && job->erases() && !job->view.spec().dry_run()) {
+    ScrubEndedJobs(*job, &command);
+  }
   size_t bytes = kSmallCommandBytes;
   for (const PutRecordsCommand::Record& record : command.records) bytes += record.body.size();
   effects->posts.push_back(
@@ -527,6 +534,7 @@ void BulkCore::OnPage(const Job& job, absl::StatusOr<TaskPage> page) {
   view.set_seen(view.seen() + page->seen);
   job->next = page->next;
   job->at_end = page->at_end;
+  job->pending_queues.clear();
   const bool orders = job->reruns() || (job->moves() && !job->MovesWholeKeys());
   job->page_repeats_key = orders && KeyOrder::Sort(&page->tasks);
   for (const v1::Task& task : page->tasks) {
@@ -538,6 +546,7 @@ void BulkCore::OnPage(const Job& job, absl::StatusOr<TaskPage> page) {
       continue;
     }
     job->CountMatch(*id, task.state());
+    if (job->spans_queues()) job->pending_queues[*id] = task.spec().queue();
     if (orders && !job->key_order.Add(*id, task)) {
       job->Warn(
           "some tasks of a FIFO key were enqueued out of order; to preserve the order, select the tasks first: confirm "
@@ -568,12 +577,12 @@ void BulkCore::OnEnded(const Now&, const Job& job, const absl::Status& status, B
   job->step = BulkJob::Step::kEnded;
   job->selection.reset();
   job->key_order = {};
+  job->pending_queues.clear();
   job->view.set_state(job->ending);
   // Dry runs keep their filters in memory until an erasure has ended in their queue.
   if (job->erases() && !job->view.spec().dry_run()) {
     for (const auto& [id, other] : jobs_) {
-      if (other->over() && other->view.spec().filter().queue() == job->view.spec().filter().queue())
-        *other->view.mutable_spec() = erasure::Redacted(other->view.spec());
+      if (other->over() && job->Covers(*other)) *other->view.mutable_spec() = erasure::Redacted(other->view.spec());
     }
   }
   (job->ending == v1::BULK_JOB_STATE_DONE      ? figures_.done
@@ -676,7 +685,8 @@ void BulkCore::OnFates(const Job& job, const absl::StatusOr<std::vector<CheckedT
   const bool page_is_new = std::exchange(job->page_is_new, false);
   job->page_repeats_key = std::ranges::contains(*fates, BulkFate::kToChangeInOrder, &CheckedTask::fate);
   for (size_t i = 0; i < fates->size(); ++i) {
-    const auto [fate, state] = (*fates)[i];
+    const auto& [fate, state, queue] = (*fates)[i];
+    if (job->spans_queues()) job->pending_queues[tasks[i]] = queue;
     const bool changed = fate == BulkFate::kChanged || fate == BulkFate::kAskedToStop;
     // A selected task that is gone was probably deleted with its parent.
     const bool went_with_parent = page_is_new && fate == BulkFate::kChanged && job->view.related().deleted() > 0;

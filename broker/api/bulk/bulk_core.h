@@ -41,6 +41,7 @@ struct BulkInquiry {
 struct CheckedTask {
   BulkFate fate = BulkFate::kSkipped;
   v1::TaskState state = v1::TASK_STATE_UNSPECIFIED;  // unspecified if the task is gone
+  std::string queue = {};
 };
 // What has become of each, once all were answered. `reader`: null: no engine runs.
 absl::StatusOr<std::vector<CheckedTask>> ReadFates(const BulkInquiry& inquiry, TaskReader* reader);
@@ -61,12 +62,14 @@ struct BulkRerun {
   std::optional<Grant> grant;
   std::function<bool(const absl::Status&)> heard;
 };
-// A page to be looked for (task_walk.h).
+// A page to be looked for (task_walk.h, or all_queues_scan.h if the filter has no queue).
 struct BulkLook {
   std::shared_ptr<const TaskFilter> filter;
   PageToken from;
   uint32_t page_size = 0;
   std::function<bool(absl::StatusOr<TaskPage>)> heard;
+  Time now = 0;
+  bool dry_run = false;
 };
 // Tasks to be looked at (ReadFates), where reading may take a while.
 struct BulkCheck {
@@ -199,6 +202,8 @@ class BulkCore {
   // For erasures, in bulk_erase.cc. Looks up the queue and then its dead-letter queue, and stores the job.
   void PrepareErase(const Job& job, const std::string& queue, BulkEffects* effects);
   void PostErase(const Job& job, TaskId task, BulkEffects* effects);
+  // Removes the erased data from the specs of ended jobs, and adds their records to the command.
+  void ScrubEndedJobs(const BulkJob& job, PutRecordsCommand* command);
   void OnSnapshot(const Job& job, const std::shared_ptr<BulkInquiry>& inquiry, size_t index, Reply reply,
                   BulkEffects* effects);
   void Check(const Job& job, BulkEffects* effects);

@@ -6,6 +6,7 @@
 
 #include "broker/api/bulk/bulk_core.h"
 #include "broker/api/erasure/convert.h"
+#include "broker/api/erasure/redact.h"
 #include "broker/api/ticket_table.h"
 
 namespace penstock::broker {
@@ -40,7 +41,8 @@ void BulkCore::PrepareErase(const Job& job, const std::string& queue, BulkEffect
       return false;
     }
     if (!is_own && found != nullptr && found->queue.counters != QueueCounters()) {
-      job->Warn("tasks that were dead-lettered are not included; repeat the deletion in queue " + queue);
+      job->Warn("tasks that were dead-lettered are not included; repeat the deletion in queue " + queue +
+                ", or delete by tag without a queue");
     }
     Put(job, &BulkCore::OnStarted, more);
     return false;
@@ -51,7 +53,7 @@ void BulkCore::PrepareErase(const Job& job, const std::string& queue, BulkEffect
 void BulkCore::PostErase(const Job& job, TaskId task, BulkEffects* effects) {
   erasure::EraseCommand command{.ticket = {},
                                 .task = task,
-                                .queue = job->view.spec().filter().queue(),
+                                .queue = job->spans_queues() ? job->pending_queues[task] : job->filter->queue(),
                                 .queue_patterns = erasure::DeletableQueues(job->grant),
                                 .dry_run = job->view.spec().dry_run()};
   const auto on_reply = [this, job, task](const Now&, const Reply& reply, BulkEffects*) {
@@ -70,6 +72,14 @@ void BulkCore::PostErase(const Job& job, TaskId task, BulkEffects* effects) {
     return OnChanged(job, task, status);
   };
   effects->posts.push_back({std::move(command), kSmallCommandBytes, on_reply});
+}
+
+void BulkCore::ScrubEndedJobs(const BulkJob& job, PutRecordsCommand* command) {
+  for (const auto& [id, other] : jobs_) {
+    if (!other->over() || !job.Covers(*other) || !erasure::MayReveal(other->view.spec(), job.view.spec())) continue;
+    *other->view.mutable_spec() = erasure::Scrubbed(other->view.spec());
+    command->records.push_back({id, other->ToRecord().SerializeAsString()});
+  }
 }
 
 }  // namespace penstock::broker

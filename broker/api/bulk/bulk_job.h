@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -54,8 +55,9 @@ struct BulkJob {
   Step step = Step::kNew;
   PageToken next;
   bool at_end = false;
-  std::deque<TaskId> pending;            // not yet posted, or refused
-  std::shared_ptr<BulkInquiry> inquiry;  // kCheck: what was answered of them, before something was full
+  std::deque<TaskId> pending;                    // not yet posted, or refused
+  std::shared_ptr<BulkInquiry> inquiry;          // kCheck: what was answered of them, before something was full
+  std::map<TaskId, std::string> pending_queues;  // of the pending tasks, if the filter has no queue
   size_t in_flight = 0;
   KeyOrder key_order;
   bool page_repeats_key = false;  // two pending tasks have the same FIFO key
@@ -88,6 +90,11 @@ struct BulkJob {
   bool reruns() const { return view.spec().action() == v1::BULK_ACTION_RERUN && !view.spec().dry_run(); }
   // Also true for a dry run, which asks the core about each task to count the related ones.
   bool erases() const { return erasure::Erases(view.spec()); }
+  bool spans_queues() const { return view.spec().filter().queue().empty(); }
+  // Whether this job acts on the other one's queues.
+  bool Covers(const BulkJob& other) const {
+    return spans_queues() || view.spec().filter().queue() == other.view.spec().filter().queue();
+  }
   // Whether a move covers every task that can be ahead of another in its FIFO key.
   bool MovesWholeKeys() const;
   bool over() const { return step == Step::kEnded; }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/api/bulk/all_queues_scan.h"
 #include "broker/api/tasks/rerun.h"
 #include "broker/api/tasks/task_walk.h"
 #include "common/logging.h"
@@ -157,10 +158,15 @@ void BulkJobs::Do(BulkEffects effects) {
           });
   }
   for (BulkLook& look : effects.looks) {
-    TaskWalk::Start(source_, std::move(look.filter), look.from, look.page_size,
-                    [this, heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) {
-                      Tell([&](auto&&...) { return heard(std::move(page)); });
-                    });
+    TaskWalk::Done done = [this, heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) {
+      Tell([&](auto&&...) { return heard(std::move(page)); });
+    };
+    if (look.filter->queue().empty()) {
+      ScanAllQueues(source_, {look.filter, look.from, look.page_size, look.now, /*single_pass=*/look.dry_run},
+                    std::move(done));
+    } else {
+      TaskWalk::Start(source_, std::move(look.filter), look.from, look.page_size, std::move(done));
+    }
   }
   for (BulkCheck& check : effects.checks) {
     const auto tell = [this, heard = std::move(check.heard)](const absl::StatusOr<std::vector<CheckedTask>>& fates) {

@@ -1,7 +1,9 @@
 #include "broker/api/erasure/redact.h"
 
+#include <algorithm>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/algorithm/container.h"
@@ -28,23 +30,45 @@ std::vector<std::string*> SensitiveValues(v1::TaskFilter* filter) {
           filter->mutable_where(),      filter->mutable_text(), filter->mutable_error()};
 }
 
+void RedactAuditedSpec(v1::BulkJobSpec* spec) {
+  *spec = Redacted(*spec);
+  Redact(spec->mutable_reason());
+  if (spec->has_filter() && (spec->action() == v1::BULK_ACTION_CANCEL || spec->action() == v1::BULK_ACTION_DELETE)) {
+    Redact(spec->mutable_filter()->mutable_tag());
+  }
+}
+
 }  // namespace
 
 bool HasRedactedValue(v1::TaskFilter filter) { return absl::c_any_of(SensitiveValues(&filter), IsRedacted); }
 
-v1::BulkJobSpec Redacted(v1::BulkJobSpec spec) {
-  if (Erases(spec)) absl::c_for_each(SensitiveValues(spec.mutable_filter()), Redact);
+v1::BulkJobSpec Scrubbed(v1::BulkJobSpec spec) {
+  absl::c_for_each(SensitiveValues(spec.mutable_filter()), Redact);
+  Redact(spec.mutable_reason());
   return spec;
 }
+
+v1::BulkJobSpec Redacted(v1::BulkJobSpec spec) { return Erases(spec) ? Scrubbed(std::move(spec)) : std::move(spec); }
 
 void RedactRequest(google::protobuf::Message* request) {
   if (auto* one = dynamic_cast<v1::DeleteTaskRequest*>(request)) {
     Redact(one->mutable_unique_key());
+  } else if (auto* cancel = dynamic_cast<v1::CancelTaskRequest*>(request)) {
+    Redact(cancel->mutable_reason());
   } else if (auto* bulk = dynamic_cast<v1::StartBulkJobRequest*>(request)) {
-    *bulk->mutable_spec() = Redacted(bulk->spec());
+    RedactAuditedSpec(bulk->mutable_spec());
   } else if (auto* selected = dynamic_cast<v1::StartSelectedBulkJobRequest*>(request)) {
-    *selected->mutable_spec() = Redacted(selected->spec());
+    RedactAuditedSpec(selected->mutable_spec());
   }
+}
+
+bool MayReveal(const v1::BulkJobSpec& other, const v1::BulkJobSpec& erasure) {
+  if (!other.reason().empty()) return true;
+  v1::TaskFilter others = Scrubbed(other).filter();
+  v1::TaskFilter erased = Scrubbed(erasure).filter();
+  const auto is_same = [](const std::string* a, const std::string* b) { return !a->empty() && *a == *b; };
+  const std::vector<std::string*> values = SensitiveValues(&others);
+  return std::ranges::find_first_of(values, SensitiveValues(&erased), is_same) != values.end();
 }
 
 }  // namespace penstock::broker::erasure

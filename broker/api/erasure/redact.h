@@ -8,9 +8,15 @@
 
 namespace penstock::broker::erasure {
 
-// In DeleteTask and in bulk erasures, these replace each identifier with "sha256:" and 16 digits of its hash.
+// Replaces the filter's identifiers and texts, and the reason, with "sha256:" and 16 digits of their hash.
+v1::BulkJobSpec Scrubbed(v1::BulkJobSpec spec);
+// The same, but only for an erasure.
 v1::BulkJobSpec Redacted(v1::BulkJobSpec spec);
+// For the audit log, whose entries never change. It also covers the cancellations that precede an erasure.
 void RedactRequest(google::protobuf::Message* request);
+
+// Whether `other` has an identifier of the erasure, or a reason, which can name anything.
+bool MayReveal(const v1::BulkJobSpec& other, const v1::BulkJobSpec& erasure);
 
 bool HasRedactedValue(v1::TaskFilter filter);
 

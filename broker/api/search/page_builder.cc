@@ -63,6 +63,7 @@ RecentBlocksCommand PageBuilder::NextCommand() const {
 
 absl::Status PageBuilder::Advance(const RecentBlocksReply& core, TaskReader& reader) {
   const TaskFilter& filter = query_.filter;
+  if (query_.created_since) oldest_wanted_ = std::max(filter.start_create_time(), reader.ToWall(*query_.created_since));
   Sources sources;
   sources.records = filter.fields().states_size() != 1 || !filter.Wants(v1::TASK_STATE_RUNNING);
   first_lanes_.clear();
@@ -75,7 +76,7 @@ absl::Status PageBuilder::Advance(const RecentBlocksReply& core, TaskReader& rea
   ASSIGN_OR_RETURN(const BlockWindow window, ReadBlockWindow(reader, core, last_block(), sources));
   cost_ += kCommandCost + core.queues.size() + window.cost;
   const auto move_before = [&](uint64_t block) {
-    const bool at_end = block == 0 || position_.reached < filter.start_create_time();
+    const bool at_end = block == 0 || position_.reached < oldest_wanted_;
     position_.before = at_end ? 0 : TaskId(reader.keys().partition(), block, 0).value();
   };
   for (const auto& [id, parts] : window.blocks) {
@@ -112,7 +113,7 @@ bool PageBuilder::MayMatch(const RecordSummary& record) const {
 
 bool PageBuilder::Reach(Time wall_create_time) {
   position_.reached = std::min(position_.reached, wall_create_time);
-  return query_.filter.FitsCreateTime(wall_create_time);
+  return wall_create_time >= oldest_wanted_ && query_.filter.FitsCreateTime(wall_create_time);
 }
 
 bool PageBuilder::FirstVisit(TaskId task) {
@@ -204,6 +205,7 @@ absl::Status PageBuilder::Consider(TaskId id, TaskReader& reader, ReadTask read)
   if (queue.empty() || !Reach(MicrosOf(task.create_time())) || !Allows(query_.pass.get(), Right::kRead, queue)) {
     return absl::OkStatus();
   }
+  ++examined_;
   // Whether a task matches must not reveal its payload.
   const bool with_payload = Allows(query_.pass.get(), Right::kReadPayloads, queue);
   if (!with_payload) task.mutable_spec()->clear_payload();

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 
 #include "absl/container/flat_hash_map.h"
 #include "broker/api/access/gate.h"
@@ -21,6 +22,7 @@ struct Query {
   std::shared_ptr<const Pass> pass;  // null: the caller may read everything
   uint32_t page_size = 0;
   bool count_only = false;
+  std::optional<Time> created_since = {};  // partition time
 };
 
 // Collects one page of one partition. Until it is complete, pass the reply to NextCommand() to Advance().
@@ -40,6 +42,8 @@ class PageBuilder {
   absl::Status Advance(const ListByKeyReply& core, TaskReader& reader);
   // Adds the tasks or counts, and returns where the next page starts.
   Position Finish(v1::SearchTasksResponse* response);
+  // The number of tasks that it has read.
+  uint64_t examined() const { return examined_; }
 
  private:
   using ReadTask = absl::FunctionRef<absl::Status(const TaskParts& parts, v1::Task* task)>;
@@ -61,12 +65,14 @@ class PageBuilder {
 
   const Query query_;
   Position position_;
-  absl::flat_hash_map<QueueId, LaneId> first_lanes_;  // of the queues that are searched
+  Time oldest_wanted_ = query_.filter.start_create_time();  // wall time
+  absl::flat_hash_map<QueueId, LaneId> first_lanes_;        // of the queues that are searched
   std::bitset<TaskId::kSlotsMax> visited_;
   // The newest matches: at most one more than a page, which shows that there is another page.
   std::map<TaskId, v1::Task, std::greater<>> tasks_;
   std::map<v1::TaskState, uint64_t> counts_;
   size_t cost_ = 0;
+  uint64_t examined_ = 0;
 };
 
 }  // namespace penstock::broker::search

@@ -9,6 +9,7 @@
 
 #include "broker/api/calls.h"
 #include "broker/api/search/page_builder.h"
+#include "broker/api/search/run_page.h"
 #include "broker/api/tasks/task_walk.h"
 #include "common/status.h"
 #include "google/protobuf/util/time_util.h"
@@ -16,43 +17,12 @@
 namespace penstock::broker::search {
 namespace {
 
-// One page in one partition. Its steps alternate between the core and the read pool, and share ownership.
-struct PageSearch {
-  std::shared_ptr<TaskSource> source;
-  uint8_t partition;
-  Cursor cursor;
-  PageBuilder page;
-  SharedAnswers::Done done;
-};
-
-template <class Answer>
-void AskAndAdvance(const std::shared_ptr<PageSearch>& search, Command command);
-
-void Continue(const std::shared_ptr<PageSearch>& search) {
-  if (search->page.complete()) {
-    auto response = std::make_shared<v1::SearchTasksResponse>();
-    Position& next = search->cursor.partitions[search->partition];
-    next = search->page.Finish(response.get());
-    if (!next.done()) response->set_next_page_token(search->cursor.ToString());
-    return search->done(absl::OkStatus(), std::move(response));
-  }
-  if (search->page.by_key()) return AskAndAdvance<ListByKeyReply>(search, search->page.NextKeyCommand());
-  AskAndAdvance<RecentBlocksReply>(search, search->page.NextCommand());
-}
-
-template <class Answer>
-void AskAndAdvance(const std::shared_ptr<PageSearch>& search, Command command) {
-  search->source->Ask(std::move(command), kSmallCommandBytes, [search](Reply reply) {
-    auto* answer = std::get_if<Answer>(&reply.value);
-    if (answer == nullptr) return search->done(reply.status, nullptr);
-    const absl::Status posted =
-        search->source->Read([search, core = std::move(*answer)](std::unique_ptr<TaskReader> reader) {
-          const absl::Status status = reader == nullptr ? StoppingError() : search->page.Advance(core, *reader);
-          reader.reset();
-          status.ok() ? Continue(search) : search->done(status, nullptr);
-        });
-    if (!posted.ok()) search->done(posted, nullptr);
-  });
+std::shared_ptr<v1::SearchTasksResponse> ToResponse(PageBuilder& page, Cursor cursor, uint8_t partition) {
+  auto response = std::make_shared<v1::SearchTasksResponse>();
+  Position& next = cursor.partitions[partition];
+  next = page.Finish(response.get());
+  if (!next.done()) response->set_next_page_token(cursor.ToString());
+  return response;
 }
 
 absl::StatusOr<Query> ToQuery(const v1::SearchTasksRequest& request, const ApiLimits& limits) {
@@ -72,9 +42,10 @@ void SearchTasks(Api& api, const v1::SearchTasksRequest& request, v1::SearchTask
 
   const auto start = [&](SharedAnswers::Done done) {
     const uint8_t partition = api.context.partition;
-    Continue(
-        std::make_shared<PageSearch>(PageSearch{TaskSourceOf(api.context), partition, *cursor,
-                                                PageBuilder(*query, cursor->partitions[partition]), std::move(done)}));
+    RunPage(TaskSourceOf(api.context), PageBuilder(*query, cursor->partitions[partition]),
+            [from = *cursor, partition, done = std::move(done)](const absl::Status& status, PageBuilder& page) {
+              done(status, status.ok() ? ToResponse(page, from, partition) : nullptr);
+            });
   };
   const auto respond = [response, &call](const absl::Status& status, const auto& page) {
     if (status.ok()) response->CopyFrom(*page);

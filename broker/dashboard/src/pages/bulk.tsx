@@ -20,8 +20,9 @@ const tones: Record<string, Tone> = { running: 'busy', done: 'good', failed: 'ba
 function leftAtMost({ spec = {}, changed }: BulkJob, queues: Queue[]): number | undefined {
   const stats = queues.find(({ name }) => name === spec.filter?.queue)?.stats ?? {};
   const allowed = spec.limit ? num(spec.limit) - num(changed) : undefined;
+  if (!spec.filter?.queue) return allowed;
   let left = 0;
-  for (const state of spec.filter?.states?.map(stateOf) ?? []) {
+  for (const state of spec.filter.states?.map(stateOf) ?? []) {
     if (state === 'completed' || state === 'cancelled') return allowed;
     left += num(stats[state]);
   }
@@ -64,7 +65,7 @@ const columns = (queues: Queue[]): Column<BulkJob>[] => [
         <>
           <a href={jobHref(job)}>
             {dryRun && 'dry run: '}
-            {enumWords(action, 'BULK_ACTION')} in {queue}
+            {enumWords(action, 'BULK_ACTION')} in {queue ?? 'all queues'}
           </a>
           <small class="clipped">{[jobId, ...terms.map((term) => term.join(' '))].join(' · ')}</small>
           {error && <small class="alarm">{error}</small>}
