@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "broker/cluster/cluster_folder.h"
-#include "broker/compaction/manifest_keys.h"
 #include "broker/compaction/tables.h"
 #include "broker/storage/disk/retained_logs.h"
 #include "broker/storage/disk/rocksdb_diary.h"
@@ -36,6 +35,11 @@ absl::StatusOr<uint64_t> CurrentLog(rocksdb::DB& db) {
   std::unique_ptr<rocksdb::LogFile> log;
   RETURN_IF_ERROR(ToStatus(db.GetCurrentWalFile(&log)));
   return log->LogNumber();
+}
+
+absl::StatusOr<std::string> CurrentManifestName(const std::string& db_path) {
+  ASSIGN_OR_RETURN(const std::string line, ReadWholeFile(db_path + "/CURRENT"));
+  return line.substr(0, line.find('\n'));
 }
 
 // Ignores logs without writes: if an opening finds only those, RocksDB keeps them until it has something to flush.
@@ -167,7 +171,7 @@ absl::Status Compactor::RewriteStore(const records::CompactionRecord& request) {
     return !remain;
   };
   RETURN_IF_ERROR(Await("waiting for old write-ahead logs to be released", logs_are_gone));
-  ASSIGN_OR_RETURN(progress.stale_manifest, FindStaleManifest());
+  ASSIGN_OR_RETURN(progress.stale_manifest, CurrentManifestName(db_path_));
   progress.rewritten_id = request.swept_id();
   progress.swept_sequence = request.swept_sequence();
   RETURN_IF_ERROR(progress.Write(db_path_));
@@ -211,35 +215,14 @@ absl::Status Compactor::AwaitObsoleteTables() {
   });
 }
 
-absl::StatusOr<std::string> Compactor::FindStaleManifest() const {
-  ASSIGN_OR_RETURN(const std::vector<std::string> names, ListDirectory(db_path_));
-  const std::unique_ptr<StoreReader> snapshot = store_.Snapshot();
-  for (const std::string& name : names) {
-    if (!name.starts_with("MANIFEST-")) continue;
-    ASSIGN_OR_RETURN(const std::string content, ReadWholeFile(fmt::format("{}/{}", db_path_, name)));
-    for (const std::string& key : FindApplicationKeys(content, setup_.partition)) {
-      const absl::Status found = snapshot->Get(Family::kIndex, key).status();
-      if (absl::IsNotFound(found)) return name;
-      RETURN_IF_ERROR(found);
-    }
-  }
-  return std::string();
-}
-
 absl::Status Compactor::RemoveCopies(bool delete_archived_logs) {
-  // RocksDB 7.8 starts a new MANIFEST only when it is opened, or at a size that cannot be changed while it runs.
-  if (!progress_.stale_manifest.empty()) {
-    ASSIGN_OR_RETURN(const std::string current, ReadWholeFile(db_path_ + "/CURRENT"));
-    if (current == progress_.stale_manifest + '\n') {
-      RETURN_IF_ERROR(Await(kAwaitsBackup, [&] { return !setup_.is_backing_up(); }));
-      next_.needs_reopen = true;
-    }
-    RETURN_IF_ERROR(Await("reopening the store to replace its MANIFEST", [&]() -> absl::StatusOr<bool> {
-      ASSIGN_OR_RETURN(const bool exists, FileExists(db_path_ + "/" + progress_.stale_manifest));
-      return !exists;
-    }));
-    next_.needs_reopen = false;
+  // First, because a store with a short replication log reopens faster.
+  if (setup_.log_base) {
+    next_.erase_log_through = progress_.swept_sequence;
+    RETURN_IF_ERROR(
+        Await("truncating the replication log", [&] { return setup_.log_base() >= progress_.swept_sequence; }));
   }
+  RETURN_IF_ERROR(ReplaceManifest());
   RETURN_IF_ERROR(setup_.log_base ? RemoveClusterCopies(delete_archived_logs)
                                   : RemoveArchivedLogs(delete_archived_logs));
   RETURN_IF_ERROR(RemoveInfoLogs());
@@ -250,6 +233,21 @@ absl::Status Compactor::RemoveCopies(bool delete_archived_logs) {
   progress_ = progress;
   LogFor("store").info("compaction finished id={} partition={}", progress.finished_id, setup_.partition);
   return absl::OkStatus();
+}
+
+// The MANIFEST has the first and last key of every table file since the store was opened, and only reopening replaces
+// it.
+absl::Status Compactor::ReplaceManifest() {
+  if (progress_.stale_manifest.empty()) return absl::OkStatus();
+  absl::Status status = Await("waiting to reopen the store", [&]() -> absl::StatusOr<bool> {
+    ASSIGN_OR_RETURN(const std::string current, CurrentManifestName(db_path_));
+    const bool reopens = current == progress_.stale_manifest && !setup_.is_backing_up();
+    next_.reopen_for_id = reopens ? progress_.rewritten_id : 0;
+    ASSIGN_OR_RETURN(const bool exists, FileExists(db_path_ + "/" + progress_.stale_manifest));
+    return !exists;
+  });
+  next_.reopen_for_id = 0;
+  return status;
 }
 
 // RocksDB logs the bounds of manual compactions in hexadecimal.
@@ -263,9 +261,6 @@ absl::Status Compactor::RemoveInfoLogs() {
 }
 
 absl::Status Compactor::RemoveClusterCopies(bool delete_archived_logs) {
-  next_.erase_log_through = progress_.swept_sequence;
-  RETURN_IF_ERROR(
-      Await("truncating the replication log", [&] { return setup_.log_base() >= progress_.swept_sequence; }));
   const ClusterFolder folder(setup_.data);
   for (const std::string& path : {folder.incoming_path(), folder.outgoing_path()}) {
     RETURN_IF_ERROR(Await("waiting for a copy of the store to finish", [&]() -> absl::StatusOr<bool> {

@@ -40,8 +40,8 @@ class Compactor {
     bool blocked = false;
     std::string detail;
     // What it needs from its owner.
-    bool needs_budget = false;  // for the core's sweep
-    bool needs_reopen = false;
+    bool needs_budget = false;   // for the core's sweep
+    uint64_t reopen_for_id = 0;  // the compaction that waits for the store to be reopened
     uint64_t erase_log_through = 0;
 
     friend bool operator==(const State&, const State&) = default;
@@ -61,9 +61,8 @@ class Compactor {
   // Returns the number of the first write-ahead log without earlier writes.
   absl::StatusOr<uint64_t> Flush();
   absl::Status AwaitObsoleteTables();
-  // Returns its name if the MANIFEST contains a deleted application key.
-  absl::StatusOr<std::string> FindStaleManifest() const;
   absl::Status RemoveCopies(bool delete_archived_logs);
+  absl::Status ReplaceManifest();
   absl::Status RemoveInfoLogs();
   absl::Status RemoveClusterCopies(bool delete_archived_logs);
   absl::Status RemoveArchivedLogs(bool at_once);

@@ -51,6 +51,14 @@ void ApplyRequest(const records::CompactionRecord& request, bool sweep_lacks_spa
   }
 }
 
+// A follower that has just reopened its store also waits, but only for a moment.
+bool HasStoppedReplicating(const v1::Cluster& cluster, const std::string& name) {
+  constexpr int kGraceSeconds = 5;
+  const auto broker = std::ranges::find(cluster.brokers(), name, &v1::ClusterBroker::name);
+  return broker != cluster.brokers().end() && broker->role() == v1::ClusterBroker::ROLE_WAITS &&
+         broker->behind().seconds() >= kGraceSeconds;
+}
+
 }  // namespace
 
 CompactionKeeper::CompactionKeeper(const BrokerOptions& options, Partition& partition, TicketTable& tickets,
@@ -87,13 +95,16 @@ compaction::Compactor::State CompactionKeeper::state() const {
 bool CompactionKeeper::Tend() {
   if (partition_.integrity().health() != StoreHealth::kIntact) SetStore(nullptr);
   const compaction::Compactor::State current = state();
-  if (cluster_ != nullptr) cluster_->SetCompaction(ToReport(current).SerializeAsString(), current.erase_log_through);
+  if (cluster_ != nullptr) {
+    cluster_->SetCompaction(ToReport(current).SerializeAsString(), current.erase_log_through);
+    cluster_->RequestReopen(current.reopen_for_id);
+  }
   if (current.needs_budget && partition_.leads()) {
     GrantBudget();
   } else {
     sweep_lacks_space_ = false;
   }
-  return current.needs_reopen;
+  return cluster_ == nullptr && current.reopen_for_id != 0;
 }
 
 void CompactionKeeper::GrantBudget() {
@@ -119,10 +130,13 @@ absl::Status CompactionKeeper::AddReplicas(const records::CompactionRecord& requ
     ReplicaCompaction& replica = *out->add_replicas();
     const bool understood = peer.report && replica.ParseFromString(*peer.report);
     replica.set_broker(peer.broker);
+    const bool is_idle = replica.detail().empty();
     ApplyRequest(request, sweep_lacks_space_, &replica);
     if (request.id() == 0 || replica.state() == ReplicaCompaction::STATE_DONE) continue;
     if (!peer.connected) {
       SetReplicaState(ReplicaCompaction::STATE_UNREACHABLE, "it continues when it is back", &replica);
+    } else if (is_idle && HasStoppedReplicating(view->cluster, peer.broker)) {
+      SetReplicaState(ReplicaCompaction::STATE_BLOCKED, "it is not replicating; see penstock cluster status", &replica);
     } else if (!understood) {
       SetReplicaState(ReplicaCompaction::STATE_BLOCKED, "its version cannot compact; upgrade it", &replica);
     }

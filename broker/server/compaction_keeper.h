@@ -31,7 +31,8 @@ class CompactionKeeper final : public StorageDoor {
 
   // Returns when the previous store is no longer in use.
   void SetStore(Store* store);
-  // For the housekeeper. Returns whether the store has to be reopened.
+  // For the housekeeper. Returns whether a standalone broker has to reopen the store; a cluster's member does so by
+  // itself.
   bool Tend();
 
   absl::Status AddReplicas(const records::CompactionRecord& request, v1::PartitionCompaction* out) const override;

@@ -2,6 +2,7 @@
 """A compaction reaches every replica of every partition, also one that is down when it starts."""
 
 import json
+import re
 import shutil
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -49,6 +50,28 @@ class ClusterTest(TaskCluster, CompactionCase):
         self.check_survivors(survivors)
         self.verify()
 
+    def test_replicas_reopen_one_at_a_time_and_the_leader_last(self) -> None:
+        cluster = self.begin()
+        leader = cluster.await_well()
+        started = {name: len(cluster.log(name)) for name in cluster.brokers}
+        self.ok("storage", "compact", "--wait")
+        # Each log line starts with its time. A replica logs "member" once its store is open again.
+        events = sorted(
+            (time, name, event)
+            for name in cluster.brokers
+            for time, event in re.findall(
+                r"^(\S+) .*?(reopening the store|member cluster|handing over)",
+                cluster.log(name)[started[name] :],
+                re.MULTILINE,
+            )
+        )
+        first, second = events[0][1], events[2][1]
+        self.assertEqual({first, second}, set(self.others(leader)))
+        reopened = ["reopening the store", "member cluster"]
+        expected = [(name, event) for name in (first, second) for event in reopened]
+        expected += [(leader, event) for event in ("handing over", *reopened)]
+        self.assertEqual([event[1:] for event in events], expected)
+
     @slow
     def test_partitions_with_writes_during_the_compaction(self) -> None:
         cluster = self.begin(*TWO_PARTITIONS)
@@ -60,6 +83,9 @@ class ClusterTest(TaskCluster, CompactionCase):
         for name in cluster.brokers:
             self.assert_stored(cluster.data(name) / "db")
             self.assert_stored(cluster.data(name) / "partitions/1")
+        by_tag = ("bulk", "delete", "--tag", MARKER["tag"], "--all-states", "--yes")
+        ClusterCase.refused(self, 2, "cannot span partitions", *by_tag)
+        self.lead(first, second)
         for queue in survivors:
             self.erase(queue)
         with ThreadPoolExecutor() as pool:

@@ -1,25 +1,71 @@
 // Checks the behavior of RocksDB that a forced compaction relies on.
 
+#include <sys/stat.h>
+
+#include <algorithm>
 #include <atomic>
+#include <cstdint>
 #include <memory>
 #include <string>
+#include <utility>
 
-#include "broker/compaction/manifest_keys.h"
 #include "broker/compaction/tables.h"
-#include "broker/storage/keys.h"
 #include "gtest/gtest.h"
 #include "rocksdb/db.h"
+#include "rocksdb/env.h"
+#include "rocksdb/file_system.h"
 #include "tests/support/file_damage.h"
 #include "tests/support/temp_folder.h"
 
 namespace penstock::broker::compaction {
 namespace {
 
+// Records by how much the disk space of any table file exceeds its size, just before the file is closed.
+class TableSpaceRecorder final : public rocksdb::FileSystemWrapper {
+ public:
+  TableSpaceRecorder() : FileSystemWrapper(rocksdb::FileSystem::Default()) {}
+  const char* Name() const override { return "TableSpaceRecorder"; }
+  int64_t excess() const { return excess_; }
+
+  rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
+                                    std::unique_ptr<rocksdb::FSWritableFile>* file,
+                                    rocksdb::IODebugContext* debug) override {
+    rocksdb::IOStatus status = target()->NewWritableFile(path, options, file, debug);
+    if (status.ok() && path.ends_with(".sst")) *file = std::make_unique<Table>(std::move(*file), path, excess_);
+    return status;
+  }
+
+ private:
+  class Table final : public rocksdb::FSWritableFileOwnerWrapper {
+   public:
+    Table(std::unique_ptr<rocksdb::FSWritableFile> file, std::string path, std::atomic<int64_t>& excess)
+        : FSWritableFileOwnerWrapper(std::move(file)), path_(std::move(path)), excess_(excess) {}
+
+    rocksdb::IOStatus Close(const rocksdb::IOOptions& options, rocksdb::IODebugContext* debug) override {
+      struct stat info {};
+      EXPECT_EQ(stat(path_.c_str(), &info), 0);
+      excess_ = std::max<int64_t>(excess_, (info.st_blocks * 512) - info.st_size);
+      return target()->Close(options, debug);
+    }
+
+   private:
+    const std::string path_;
+    std::atomic<int64_t>& excess_;
+  };
+
+  std::atomic<int64_t> excess_ = 0;
+};
+
 // Uses the index, whose files are not compressed.
 class CompactionFilesTest : public ::testing::Test {
  protected:
   static constexpr auto kIndex = static_cast<size_t>(Family::kIndex);
 
+  std::unique_ptr<Store> OpenStore() const {
+    RocksDbStoreOptions options = {.path = folder_ / "db", .compactions = false};
+    options.env = env_.get();
+    return OpenRocksDbStore(options, nullptr).value();
+  }
   // An empty value deletes the key.
   void WriteAndFlush(const std::string& key, const std::string& value) {
     CommitBatch batch;
@@ -41,8 +87,9 @@ class CompactionFilesTest : public ::testing::Test {
   bool TablesContain(const std::string& text) const { return ReadLiveFiles(".sst").find(text) != std::string::npos; }
 
   const penstock::testing::TempFolder folder_;
-  const std::unique_ptr<Store> store_ =
-      OpenRocksDbStore({.path = folder_ / "db", .compactions = false}, nullptr).value();
+  const std::shared_ptr<TableSpaceRecorder> files_ = std::make_shared<TableSpaceRecorder>();
+  const std::unique_ptr<rocksdb::Env> env_ = rocksdb::NewCompositeEnv(files_);
+  const std::unique_ptr<Store> store_ = OpenStore();
   const RocksDbView view_ = ViewOf(*store_);
   std::atomic<bool> stopped_ = false;
 };
@@ -76,33 +123,13 @@ TEST_F(CompactionFilesTest, AStoppedRewriteFails) {
   EXPECT_FALSE(RewriteIndex().ok());
 }
 
-TEST_F(CompactionFilesTest, FindsApplicationKeysInTheManifest) {
-  const Keys keys(3);
-  // The long key spans two blocks of the MANIFEST.
-  const std::set<std::string> expected = {keys.Unique(QueueId(1), "k"),
-                                          keys.Cache(QueueId(2), std::string(40'000, 'c'))};
-  WriteAndFlush(*expected.begin(), "value");
-  WriteAndFlush(*expected.rbegin(), "");
-  WriteAndFlush(keys.Request(1, 2), "value");
-  EXPECT_EQ(FindApplicationKeys(ReadLiveFiles("MANIFEST"), 3), expected);
-}
-
-TEST_F(CompactionFilesTest, FindsTheFirstAndTheLastKeyOfAFile) {
-  const Keys keys(0);
-  const std::set<std::string> expected = {keys.Cache(QueueId(1), "first"), keys.Unique(QueueId(1), "last")};
-  CommitBatch batch;
-  batch.Put(Family::kIndex, *expected.begin(), "value");
-  ASSERT_TRUE(store_->Commit(batch, /*sync=*/false).ok());
-  WriteAndFlush(*expected.rbegin(), "value");
-  EXPECT_EQ(FindApplicationKeys(ReadLiveFiles("MANIFEST"), 0), expected);
-}
-
-// Level 0 followed by the file number 67 or 85 has the bytes of a key prefix: partition 0 and 'C' or 'U'.
-TEST_F(CompactionFilesTest, DoesNotTakeAFileNumberForAKey) {
-  const std::string key = Keys(0).Cursor(std::string(100, '\0'));
-  for (int i = 0; i < 'U' / 2; ++i) WriteAndFlush(key, "value");
-  ASSERT_NE(ReadLiveFiles("000067.sst"), "") << "the test needs a table with this number";
-  EXPECT_EQ(FindApplicationKeys(ReadLiveFiles("MANIFEST"), 0), std::set<std::string>());
+TEST_F(CompactionFilesTest, ARewriteReservesNoSpaceForDeletedData) {
+  WriteAndFlush("a", "kept");
+  WriteAndFlush("b", std::string(8 << 20, 'x'));
+  WriteAndFlush("b", "small");
+  ASSERT_TRUE(RewriteIndex().ok());
+  EXPECT_LT(ReadLiveFiles(".sst").size(), size_t{1} << 20);
+  EXPECT_LT(files_->excess(), 1 << 20);
 }
 
 }  // namespace

@@ -9,6 +9,7 @@ from pathlib import Path
 from compaction_case import MARKER, MARKERS, CompactionCase, customer_task
 from file_search import find
 from harness.broker import b64
+from harness.messages import child, encode
 from harness.paths import BIN
 from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
@@ -48,15 +49,56 @@ class StandaloneTest(CompactionCase):
         self.on_disk()
         survivors = self.plant()
         self.compact()
-        self.assertNotIn(REOPENED, self.b.process.log(), "keys that still exist need no new MANIFEST")
         self.assert_stored(self.data)
         found = find(self.data, MARKERS)
         self.assertIn("MANIFEST", str(found[MARKER["cache"]]))
         self.erase()
         self.compact()
         self.assert_gone(self.data)
-        self.assertEqual(self.b.process.log().count(REOPENED), 1)
+        self.assertEqual(self.b.process.log().count(REOPENED), 2)
         self.check_survivors(survivors)
+
+    def test_a_deletion_by_tag_leaves_nothing_in_any_file(self) -> None:
+        self.on_disk()
+        survivors = self.plant()
+        reason = f"requested by {MARKER['payload']}"
+        self.configure("failed")
+        self.configure("orders", deadLetterQueue="failed", retryPolicy={"maxAttempts": 1})
+        self.start(customer_task("bounces", "orders"))
+        self.take("bounces", "orders").end({"failed": {"error": {"message": MARKER["error"]}}})
+        parent = self.start(customer_task("order", "orders"))
+        receipt = child("receipt", queue="mail", payload=encode(MARKER["payload"]))
+        self.take("order", "orders").end({"completed": {"enqueue": [receipt]}})
+        self.take("receipt", "mail").reject()
+        self.call("DeleteTask", taskId=parent)
+        self.call("CancelTask", taskId=self.start(customer_task("one", "mail")), reason=reason)
+        self.start(customer_task("many", "mail"))
+        self.cli("bulk", "cancel", "--queue", "mail", "--tag", MARKER["tag"], "--reason", reason, "--yes")
+        self.cli("bulk", "retry", "--queue", "failed", "--tag", MARKER["tag"], "--dry-run")
+        self.compact()
+        self.assert_stored(self.data)
+        self.cli("bulk", "delete", "--tag", MARKER["tag"], "--all-states", "--yes")
+        self.compact()
+        self.assert_gone(self.data)
+        self.check_survivors(survivors)
+
+    def test_names_of_a_deleted_cursor_schedule_and_throttle(self) -> None:
+        self.on_disk("--audit.retention", "0s")  # The audit log records changes of the configuration.
+        names = cursor, schedule, throttle = [f"secret-{kind}" for kind in ("cursor", "schedule", "throttle")]
+        self.call("AdvanceCursor", queue="q", name=cursor, expectedVersion="0", tasks=[child(tags=["ada"])])
+        self.cli("schedule", "create", schedule, "q", "t", "--every", "1h", "--tag", "ada")
+        self.cli("schedule", "run", schedule)
+        self.cli("throttle", "create", throttle, "--max-running", "1")
+        self.compact()
+        found = find(self.data, names)
+        self.assertEqual(sorted(found), names)
+        self.assertIn("MANIFEST", str(found))
+        self.call("DeleteCursor", queue="q", name=cursor)
+        self.call("DeleteSchedule", name=schedule)
+        self.call("DeleteThrottle", name=throttle)
+        self.cli("bulk", "delete", "--queue", "q", "--all-states", "--yes")
+        self.compact()
+        self.assertFalse(find(self.data, names))
 
     def test_deleted_queue_with_a_crash_during_the_compaction(self) -> None:
         self.on_disk()

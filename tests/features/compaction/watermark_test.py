@@ -44,7 +44,7 @@ class WatermarkTest(TaskCase):
 
     def compact(self) -> None:
         self.call("CompactStorage")
-        until(lambda: self.call("GetStorageStatus").get("done"))
+        until(lambda: self.storage_status().get("done"))
 
     def accepts(self) -> bool:
         try:
@@ -74,7 +74,7 @@ class WatermarkTest(TaskCase):
         self.call("DeleteTask", taskId=self.kept.pop(0))
         self.call("DeleteTask", taskId=self.kept.pop())
         self.call("CompactStorage")
-        until(lambda: "free some space" in str(self.call("GetStorageStatus")))
+        until(lambda: "free some space" in str(self.storage_status()))
         self.erase()
         self.compact()
         self.await_space()

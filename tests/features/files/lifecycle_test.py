@@ -144,7 +144,7 @@ class Lifecycle(FileCase):
         survivor = self.start(child(queue="other", files=[self.upload("shared", C)]))
         self.call("DeleteQueue", name="q", force=True)
         self.call("CompactStorage")  # it waits for the deletions
-        until(lambda: self.call("GetStorageStatus").get("done"))
+        until(lambda: self.storage_status().get("done"))
         for file in files:
             self.refused("invalid_argument", self.start, child(queue="other", files=[file]))
         self.assertEqual(self.read_input(survivor, "shared"), C)

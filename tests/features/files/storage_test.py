@@ -84,7 +84,7 @@ class Storage(FileCase):
         running = self.handler(files=[self.upload("in", C)])
         self.attach(running, "stale", B)
         self.call("CompactStorage")
-        until(lambda: self.call("GetStorageStatus").get("done"))
+        until(lambda: self.storage_status().get("done"))
         self.b.stop(signal.SIGKILL)
         needle = large[4 * CHUNK + 100 :][:32]
         for path in (self.data / "db").iterdir():

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from harness.broker import Broker, Case, GrpcStream
+from harness.broker import Broker, Case, GrpcStream, Refused
 from harness.messages import REJECTED, Json, completed, decode, lease_of, word
 from harness.paths import BIN
 from harness.waiting import until
@@ -159,6 +159,14 @@ class TaskCase(Case):
 
     def reasons(self, task: str) -> list[str]:
         return [reason["code"] for reason in self.call("ExplainTask", taskId=task)["reasons"]]
+
+    def storage_status(self) -> Json:
+        """Empty while a compaction reopens the store."""
+        try:
+            return self.call("GetStorageStatus")
+        except Refused as error:
+            self.assertEqual(error.code, "unavailable")
+            return {}
 
     def start_bulk(self, action: str, rate: float = 0, **conditions: Any) -> str:
         spec = {"action": action, "rate": rate, "filter": {"queue": "q", **conditions}}
