@@ -32,10 +32,10 @@ class RefreshingChannel {
   std::shared_ptr<grpc::Channel> Get();
   // A response is overdue: the server may have moved without closing the connection. Calls in flight continue.
   void OnNoResponse();
-
- private:
+  // The next call opens a new connection. Calls in flight continue.
   void Replace();
 
+ private:
   std::string address_;
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
   absl::Duration ping_after_;

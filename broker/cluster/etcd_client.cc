@@ -6,6 +6,7 @@
 
 #include "broker/cluster/etcd/endpoint.h"
 #include "broker/cluster/etcd/errors.h"
+#include "broker/cluster/etcd/selector.h"
 #include "broker/cluster/wire.h"
 #include "common/clock.h"
 #include "common/logging.h"
@@ -18,6 +19,8 @@ namespace {
 // A request is repeated sooner, but a late answer is as good as any.
 constexpr absl::Duration kEtcdDeadline = absl::Seconds(3);
 constexpr absl::Duration kKeepRevisions = absl::Minutes(1);
+// An etcd with the recommended --auto-compaction-retention has compacted a revision by then.
+constexpr absl::Duration kAutoCompactionTime = absl::Minutes(15);
 constexpr int kCompareModRevision = 2;
 
 etcd::pb::TxnRequest TransactionOf(const std::string& key, const RecordRequest& request) {
@@ -56,7 +59,8 @@ EtcdClient::EtcdClient(const ClusterOptions& options, uint8_t partition, std::fu
     : options_(options),
       key_(fmt::format("/penstock/{}/{}", options.name, partition)),
       on_answer_(std::move(on_answer)),
-      members_(etcd::Connect(options)) {}
+      members_(etcd::Connect(options)),
+      selector_(std::make_unique<etcd::Selector>(options, key_, [this] { OnSelected(); })) {}
 
 EtcdClient::~EtcdClient() {
   {
@@ -86,11 +90,41 @@ void EtcdClient::Start(const RecordRequest& request, size_t tries) {
   const auto call = calls_.insert(calls_.end(), {current_, tries, ElapsedNow(), request});
   const auto done = [this, call](const absl::Status& status, const etcd::pb::TxnResponse& response) {
     if (!status.ok()) return OnDone(call, status, false);
-    if (auto answer = AnswerOf(call->request, response)) return OnDone(call, *std::move(answer), response.succeeded());
-    OnDone(call, absl::AlreadyExistsError(fmt::format("the key {} does not contain Penstock metadata", key_)), false);
+    std::optional<RecordAnswer> answer = AnswerOf(call->request, response);
+    if (!answer) {
+      return OnDone(call, absl::AlreadyExistsError(fmt::format("the key {} does not contain Penstock metadata", key_)),
+                    false);
+    }
+    const absl::Status origin = CheckOrigin(*call, response.header().cluster_id(), *answer);
+    origin.ok() ? OnDone(call, *std::move(answer), response.succeeded()) : OnDone(call, origin, false);
   };
   members_[current_]->Call<etcd::pb::TxnResponse>("/etcdserverpb.KV/Txn", TransactionOf(key_, request), kEtcdDeadline,
                                                   done);
+}
+
+absl::Status EtcdClient::CheckOrigin(const Call& call, uint64_t cluster_id, const RecordAnswer& answer) {
+  MutexLock lock(mu_);
+  if (stopping_) return absl::CancelledError();
+  if (selector_->Accepts(cluster_id, answer.revision != 0 && answer.record.halt == Halt::kNone)) {
+    return absl::OkStatus();
+  }
+  const bool is_starting = !has_selection_ && (!ignored_poll_ || members_.size() == 1);
+  if (!call.request.change && !call.request.read_only) ignored_poll_ = call.request;
+  // Waiting for the first survey is no failure of the member.
+  if (is_starting) return absl::CancelledError();
+  if (members_.size() == 1) {
+    members_[call.member]->Reconnect();
+    return absl::UnavailableError("a member of another etcd cluster responds");
+  }
+  return absl::FailedPreconditionError("its etcd cluster does not respond at most addresses");
+}
+
+void EtcdClient::OnSelected() {
+  MutexLock lock(mu_);
+  if (stopping_) return;
+  has_selection_ = true;
+  old_revision_ = denied_revision_ = 0;
+  if (const auto poll = std::exchange(ignored_poll_, std::nullopt)) Start(*poll, members_.size());
 }
 
 void EtcdClient::OnDone(Calls::iterator call, const absl::StatusOr<RecordAnswer>& answer, bool changed) {
@@ -98,17 +132,20 @@ void EtcdClient::OnDone(Calls::iterator call, const absl::StatusOr<RecordAnswer>
   MutexLock lock(mu_);
   if (stopping_) return;
   const absl::Status& status = answer.status();
-  if (status.ok() && call->request.read_only) {
+  if (absl::IsCancelled(status) || (status.ok() && call->request.read_only)) {
     // Reads stay out of the statistics, where they would hide a slow or full disk.
     calls_.erase(call);
     return;
   }
   if (status.ok() || call->member == rejected_by_) figures_.rejection.clear();
+  const std::string& address = members_[call->member]->address();
+  if (status.ok() || address == figures_.ignored_address) figures_.ignored_address.clear();
+  if (absl::IsFailedPrecondition(status)) figures_.ignored_address = address;
   if (status.ok()) {
     CountAnswer(ElapsedNow() - call->began);
-    if (changed) CompactIfDue(answer->revision);
+    if (changed) CompactIfDue(call->member, answer->revision);
   } else if (!absl::IsDeadlineExceeded(status)) {
-    figures_.error = fmt::format("{}: {}", members_[call->member]->address(), ToStd(status.message()));
+    figures_.error = fmt::format("{}: {}", address, ToStd(status.message()));
     if (std::string rejection = etcd::ExplainRejection(status, options_); !rejection.empty()) {
       figures_.rejection = std::move(rejection);
       rejected_by_ = call->member;
@@ -129,19 +166,19 @@ void EtcdClient::CountAnswer(absl::Duration took) {
   if (recent_.size() > kEtcdAnswersKept) recent_.pop_front();
 }
 
-void EtcdClient::CompactIfDue(int64_t revision) {
+void EtcdClient::CompactIfDue(size_t member, int64_t revision) {
   if (ElapsedNow() < compact_at_) return;
   compact_at_ = ElapsedNow() + kKeepRevisions;
   const int64_t old = std::exchange(old_revision_, revision);
   if (old == 0) return;
   etcd::pb::CompactionRequest request;
   request.set_revision(old);
-  members_[current_]->Call<etcd::pb::CompactionResponse>(
+  members_[member]->Call<etcd::pb::CompactionResponse>(
       "/etcdserverpb.KV/Compact", request, kKeepRevisions,
-      [this, old](const absl::Status& status, const auto&) { OnCompacted(old, status); });
+      [this, member, old](const absl::Status& status, const auto&) { OnCompacted(member, old, status); });
 }
 
-void EtcdClient::OnCompacted(int64_t revision, const absl::Status& status) {
+void EtcdClient::OnCompacted(size_t member, int64_t revision, const absl::Status& status) {
   MutexLock lock(mu_);
   if (stopping_) return;
   // Out of range: somebody else has compacted further.
@@ -154,15 +191,19 @@ void EtcdClient::OnCompacted(int64_t revision, const absl::Status& status) {
     return LogFor("cluster").warn("etcd was not compacted error=\"{}\"", ToStd(status.message()));
   }
   // Newer versions of etcd reserve compaction for root. If etcd compacts itself, the revision becomes unreadable.
-  if (denied_revision_ == 0) denied_revision_ = revision;
+  if (denied_revision_ == 0) {
+    denied_revision_ = revision;
+    denied_at_ = ElapsedNow();
+  }
+  if (ElapsedNow() - denied_at_ < kAutoCompactionTime) return;
   etcd::pb::RangeRequest read;
   read.set_key(key_);
   read.set_revision(denied_revision_);
-  members_[current_]->Call<etcd::pb::RangeResponse>("/etcdserverpb.KV/Range", read, kEtcdDeadline,
-                                                    [this](const absl::Status& outcome, const auto&) {
-                                                      MutexLock relock(mu_);
-                                                      figures_.compaction_denied = !absl::IsOutOfRange(outcome);
-                                                    });
+  members_[member]->Call<etcd::pb::RangeResponse>("/etcdserverpb.KV/Range", read, kEtcdDeadline,
+                                                  [this](const absl::Status& outcome, const auto&) {
+                                                    MutexLock relock(mu_);
+                                                    figures_.compaction_denied = !absl::IsOutOfRange(outcome);
+                                                  });
 }
 
 EtcdFigures EtcdClient::figures() const {

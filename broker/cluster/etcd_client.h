@@ -7,6 +7,7 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,7 +21,8 @@ namespace penstock::broker {
 
 namespace etcd {
 class Endpoint;
-}
+class Selector;
+}  // namespace etcd
 
 // Upper bounds of the histogram of etcd's answers, in microseconds; the last bucket has none.
 inline constexpr std::array<int64_t, 9> kEtcdLatencyBounds = {1'000,  2'500,   5'000,   10'000,   25'000,
@@ -35,11 +37,13 @@ struct EtcdFigures {
   uint64_t retries = 0;            // requests that were sent to another member
   std::string error;               // of the last request, if it has failed
   std::string rejection;           // cause and remedy, if etcd runs but has rejected requests since its last answer
+  std::string ignored_address;     // since the last answer, it has responded for an etcd cluster that is not selected
   bool compaction_denied = false;  // and nobody else has compacted etcd since
 };
 
-// Sends requests about one record to etcd. It stays with a member until that fails or a request is repeated. It also
-// has etcd forget old revisions, which would fill it within hours. Any thread.
+// Sends requests about one record to etcd. It stays with a member until that fails or a request is repeated, and
+// ignores members of other etcd clusters (etcd/selector.h). It also has etcd forget old revisions, which would fill it
+// within hours. Any thread.
 class EtcdClient {
  public:
   // `on_answer` is called on a thread of gRPC, for the requests that are answered. REQUIRES: the options are valid.
@@ -61,11 +65,14 @@ class EtcdClient {
 
   // `tries`: how many members may be asked, one after the other, while each fails at once.
   void Start(const RecordRequest& request, size_t tries) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Returns an error if the answer is from an etcd cluster that is not selected.
+  absl::Status CheckOrigin(const Call& call, uint64_t cluster_id, const RecordAnswer& answer);
+  void OnSelected();
   void OnDone(Calls::iterator call, const absl::StatusOr<RecordAnswer>& answer, bool changed);
   void Leave(size_t member) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void CountAnswer(absl::Duration took) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  void CompactIfDue(int64_t revision) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  void OnCompacted(int64_t revision, const absl::Status& status);
+  void CompactIfDue(size_t member, int64_t revision) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnCompacted(size_t member, int64_t revision, const absl::Status& status);
 
   const ClusterOptions options_;
   const std::string key_;
@@ -76,12 +83,17 @@ class EtcdClient {
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   size_t current_ ABSL_GUARDED_BY(mu_) = 0;
   Calls calls_ ABSL_GUARDED_BY(mu_);
+  std::optional<RecordRequest> ignored_poll_ ABSL_GUARDED_BY(mu_);  // repeated when the selection changes
+  bool has_selection_ ABSL_GUARDED_BY(mu_) = false;
   EtcdFigures figures_ ABSL_GUARDED_BY(mu_);
   size_t rejected_by_ ABSL_GUARDED_BY(mu_) = 0;
   std::deque<absl::Duration> recent_ ABSL_GUARDED_BY(mu_);
   int64_t old_revision_ ABSL_GUARDED_BY(mu_) = 0;  // etcd's, when compaction was last due
   absl::Duration compact_at_ ABSL_GUARDED_BY(mu_);
   int64_t denied_revision_ ABSL_GUARDED_BY(mu_) = 0;  // of the first compaction that was not permitted
+  absl::Duration denied_at_ ABSL_GUARDED_BY(mu_);
+
+  std::unique_ptr<etcd::Selector> selector_;  // last, since it calls back until it is destroyed
 };
 
 }  // namespace penstock::broker

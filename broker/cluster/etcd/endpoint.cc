@@ -44,6 +44,11 @@ void Endpoint::OnNoResponse() {
   channel_.OnNoResponse();
 }
 
+void Endpoint::Reconnect() {
+  MutexLock lock(mu_);
+  channel_.Replace();
+}
+
 void Endpoint::Start(Rpc rpc) {
   MutexLock lock(mu_);
   Dispatch(std::move(rpc));

@@ -41,6 +41,8 @@ class Endpoint {
 
   // See RefreshingChannel.
   void OnNoResponse();
+  // Later calls use a new connection, for which a load balancer may choose another member.
+  void Reconnect();
 
   const std::string& address() const { return address_; }
 

@@ -111,18 +111,25 @@ Findings CheckEtcd(const etcd::Snapshot& snapshot, const EtcdFigures& requests, 
   CheckQuorum(snapshot, on_loopback, &out);
   if (requests.compaction_denied) {
     out.notices.emplace_back(
-        "etcd does not let the broker's user compact its history, which grows until the quota is full. Start etcd with "
-        "--auto-compaction-retention 5m, or give that user the root role");
+        "etcd is not being compacted, so its history grows until the quota is full. Start it with "
+        "--auto-compaction-retention 5m");
   }
   return out;
 }
 
 std::string ExplainEtcdOutage(const EtcdFigures& requests, const ClusterOptions& options) {
   if (!requests.rejection.empty()) return requests.rejection;
+  const std::string ignored =
+      requests.ignored_address.empty()
+          ? ""
+          : fmt::format(
+                ". The member at {} is ignored, because its etcd cluster does not respond at most of these addresses. "
+                "If it replaces a lost etcd, add its other members, or list only it in cluster.etcd",
+                requests.ignored_address);
   return fmt::format(
       "etcd is not responding ({}), so writes and failovers are blocked. Restore a majority of its members: {}. If "
-      "they are running, check the network and cluster.tls",
-      requests.error.empty() ? "it is slow" : requests.error, fmt::join(options.etcd, ", "));
+      "they are running, check the network and cluster.tls{}",
+      requests.error.empty() ? "it is slow" : requests.error, fmt::join(options.etcd, ", "), ignored);
 }
 
 }  // namespace penstock::broker::health
