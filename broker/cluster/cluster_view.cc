@@ -157,6 +157,7 @@ class Describer {
   }
 
   std::string OwnProblem() const {
+    if (replica_.was_stalled(now_)) return "it was paused or overloaded, and is checking which broker leads now";
     if (trouble_ == Replica::Trouble::kNoEtcd) return health::ExplainEtcdOutage(view_.etcd, parts_.options);
     switch (out_.data().state()) {
       case Data::STATE_NOT_BEGUN:
@@ -289,6 +290,11 @@ class Describer {
     // A follower that has not confirmed any commit lags by all of them.
     if (synced > 0 || (follower != nullptr && follower->state == Followers::Follower::State::kFollows)) {
       shown->set_behind_commits(found_.last.sequence - std::min(synced, found_.last.sequence));
+    }
+    if (const std::string why = parts_.peers.WhyStopped(card.id, now_); !why.empty()) {
+      shown->set_role(Shown::ROLE_WAITS);
+      Add("broker {} has stopped replicating, because its disk is full. {}", card.name, why);
+      return;
     }
     if (peer == nullptr) {
       shown->set_role(Shown::ROLE_AWAY);

@@ -30,9 +30,12 @@ Replica::Replica(const Options& options, EntryLog& log, uint64_t applied, Span n
       counted_(applied),
       synced_(log.last().sequence),
       answered_(now),
+      stepped_at_(now),
       still_since_(now) {}
 
 Replica::Output Replica::Step(Span now, uint64_t least_epoch) {
+  stalled_for_ = StalledFor(now);
+  stepped_at_ = now;
   if (term_) {
     Lead(now);
   } else if (sees_rollback()) {
@@ -57,6 +60,7 @@ void Replica::OnAnswer(const RecordAnswer& answer, Span now) {
   if (!news.answered) return;
   // While etcd was away, the leader could not give a sign of life either.
   const bool was_away = now - std::exchange(answered_, now) > options_.beat_every + options_.repeat_after;
+  stalled_for_ = 0;
   if (news.moved || was_away) still_since_ = now;
   still_for_ = now - still_since_;
   if (term_ && (watch_.state() != RecordWatch::State::kKnown || (news.moved && !news.succeeded))) EndTerm(now);
@@ -100,6 +104,16 @@ Replica::Trouble Replica::trouble(Span now) const {
   if (still_for_ < options_.failover_after) return Trouble::kNone;
   if (record().format > options_.format) return Trouble::kNewerFormat;
   return HasLastCommit() ? Trouble::kNone : Trouble::kNoLastCommit;
+}
+
+Span Replica::StalledFor(Span now) const {
+  const Span gap = now - std::max(stepped_at_, answered_);
+  return stalled_for_ + (gap > options_.repeat_after ? gap : 0);
+}
+
+bool Replica::was_stalled(Span now) const {
+  const Span silence = now - answered_;
+  return silence >= options_.failover_after && silence - StalledFor(now) < options_.failover_after;
 }
 
 // --- rollbacks of etcd ---

@@ -116,6 +116,8 @@ class Replica {
   // Rule 5: commits up to this sequence may go into the store.
   uint64_t applicable() const { return std::min(counted_, synced_); }
   Trouble trouble(Span now) const;
+  // Whether kNoEtcd says nothing about etcd, because this broker was not running for enough of that time.
+  bool was_stalled(Span now) const;
   const ClusterRecord& record() const { return watch_.record(); }
   const RecordWatch& watch() const { return watch_; }
   uint64_t synced() const { return synced_; }
@@ -164,6 +166,8 @@ class Replica {
   // The last commit that this broker knows to count, if the record lacks it and no operator has discarded it; otherwise
   // empty.
   CommitId MissingFrom(const ClusterRecord& record) const;
+  // The time since etcd's last answer that was spent in long gaps between steps.
+  Span StalledFor(Span now) const;
   void HaltCluster(Span now);
   bool HearsFollower(Span now) const;
   // Rule 7: a corrupt follower is no copy for an intact leader.
@@ -196,6 +200,8 @@ class Replica {
   bool claims_ = true;
 
   Span answered_;  // when etcd last did
+  Span stepped_at_;
+  Span stalled_for_ = 0;  // as of the last step
   Span poll_at_ = 0;
   Span report_at_ = 0;
   uint64_t missing_ = 0;  // for the next Progress

@@ -88,10 +88,22 @@ TEST_F(ClusterTest, WithoutEtcdNothingCountsAndTheLeaderGoesOnAfterwards) {
   world_.Isolate(ClusterWorld::kEtcd, true);
   EXPECT_FALSE(CommitsWithin(10 * kSecond));
   for (int broker = 0; broker < 3; ++broker) EXPECT_EQ(TroubleOf(broker), Trouble::kNoEtcd);
+  EXPECT_FALSE(world_.replica(0)->was_stalled(world_.now()));
   world_.Isolate(ClusterWorld::kEtcd, false);
   EXPECT_TRUE(CommitsWithin(kSecond));
   world_.Run(5 * kSecond);
   EXPECT_EQ(world_.terms(), 1u);
+}
+
+TEST_F(ClusterTest, ALeaderThatWakesBlamesEtcdOnlyAfterItHasWaitedForIt) {
+  world_.Isolate(ClusterWorld::kEtcd, true);
+  world_.Run(100 * kMilli);
+  world_.Pause(0, 10 * kSecond);
+  world_.Run(10 * kSecond + 500 * kMilli);
+  EXPECT_EQ(TroubleOf(0), Trouble::kNoEtcd);
+  EXPECT_TRUE(world_.replica(0)->was_stalled(world_.now()));
+  world_.Run(2 * kSecond);
+  EXPECT_FALSE(world_.replica(0)->was_stalled(world_.now()));
 }
 
 TEST_F(ClusterTest, WithoutASecondCopyTheLeaderWaitsUntilItIsToldToGoOnAlone) {

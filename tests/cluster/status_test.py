@@ -84,6 +84,25 @@ class Brokers(StatusCase):
             self.await_status(1, words)
             cluster.end()
 
+    def test_the_commit_sequence_covers_acknowledged_writes(self):
+        cluster = self.begin(*PATIENT)
+        leader = cluster.await_well()
+        sequences = []
+        for _ in range(30):
+            self.enqueue(at=leader)
+            sequences.append(int(cluster.view()["commit_sequence"]))
+        self.assertEqual(sequences, sorted(set(sequences)))
+
+    def test_a_leader_that_wakes_does_not_blame_etcd(self):
+        cluster = self.begin("--cluster.failover-after", "5s")
+        leader = cluster.await_well()
+        cluster.send(leader, signal.SIGSTOP)
+        until("another broker leads", lambda: cluster.view(self.others(leader)[0]).get("leader") != leader)
+        before = len(cluster.log(leader))
+        cluster.send(leader, signal.SIGCONT)
+        until("it has stepped down", lambda: "stepped down" in cluster.log(leader)[before:])
+        self.assertNotIn("etcd is not responding", cluster.log(leader)[before:])
+
     def test_a_follower_that_is_still_copying(self):
         cluster = self.begin(*PATIENT, "--cluster.keep-log", "256KiB", "--backup.rate", "1KiB")
         follower = self.others(cluster.await_well())[0]

@@ -57,6 +57,8 @@ void Monitor::Run() {
     ReconnectIfPasswordChanged();
     MutexLock lock(mu_);
     if (stopping_ || !ProbeAll() || !ListMembersAndAlarms()) return;
+    // Calls that timed out during a pause say nothing about etcd.
+    if (std::exchange(was_paused_, false)) continue;
     auto next = std::make_shared<Snapshot>(MakeSnapshot(probes_, members_, alarms_));
     next->list_error = list_error_;
     {
@@ -87,7 +89,11 @@ void Monitor::Call(size_t endpoint, const char* method, const Request& request, 
 }
 
 bool Monitor::AwaitCalls() {
-  while (calls_ > 0 && !stopping_) changed_.Wait(mu_);
+  while (calls_ > 0 && !stopping_) {
+    const absl::Duration began = ElapsedNow();
+    changed_.WaitFor(mu_, kOutageProbeInterval);
+    was_paused_ |= ElapsedNow() - began >= kProbeTimeout / 2;
+  }
   return !stopping_;
 }
 

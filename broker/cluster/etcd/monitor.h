@@ -38,6 +38,7 @@ class Monitor {
   Mutex mu_;
   CondVar changed_;
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
+  bool was_paused_ ABSL_GUARDED_BY(mu_) = false;  // this process, while calls were in flight
   int calls_ ABSL_GUARDED_BY(mu_) = 0;
 
   mutable Mutex snapshot_mu_;  // never held during I/O
