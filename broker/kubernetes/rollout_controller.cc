@@ -30,10 +30,10 @@ Json Element(const Json& object, const std::string& list, const std::string& key
   return nullptr;
 }
 
-std::string ReadinessUrl(const Json& container, const std::string& ip) {
+std::string ProbeUrl(const Json& container, const std::string& probe, const std::string& ip) {
   return fmt::format("http://{}:{}{}", ip.find(':') == std::string::npos ? ip : "[" + ip + "]",
                      Field<int>(Element(container, "/ports", "name", "metrics"), "/containerPort"),
-                     Field<std::string>(container, "/readinessProbe/httpGet/path"));
+                     Field<std::string>(container, "/" + probe + "/httpGet/path"));
 }
 
 void ReadPodState(const Json& set, const Json& object, Pod* pod) {
@@ -43,7 +43,12 @@ void ReadPodState(const Json& set, const Json& object, Pod* pod) {
   const Json ready = Element(object, "/status/conditions", "type", "Ready");
   pod->uid = Field<std::string>(object, "/metadata/uid");
   pod->resource_version = Field<std::string>(object, "/metadata/resourceVersion");
-  pod->readiness_url = ReadinessUrl(container, Field<std::string>(object, "/status/podIP"));
+  const auto ip = Field<std::string>(object, "/status/podIP");
+  if (!ip.empty()) {
+    pod->readiness_url = ProbeUrl(container, "readinessProbe", ip);
+    pod->startup_url =
+        container.contains("startupProbe") ? ProbeUrl(container, "startupProbe", ip) : pod->readiness_url;
+  }
   pod->outdated = Field<std::string>(object, "/metadata/labels/controller-revision-hash") !=
                   Field<std::string>(set, "/status/updateRevision");
   pod->started = Field<bool>(state, "/started");
@@ -79,7 +84,7 @@ class Controller {
     }
     const absl::StatusOr<const Pod*> next = NextToReplace(pods, dependency);
     if (!next.ok() || *next == nullptr) return next.status();
-    if (absl::Status status = ProbeOthers(pods, **next); !status.ok()) return status;
+    if (absl::Status status = VerifyStates(pods, **next); !status.ok()) return status;
     if (absl::Status status = Remove(*set, **next); !status.ok()) return status;
     LogFor("cluster").info("replacing an outdated pod pod={}", (*next)->name);
     return absl::UnavailableError((*next)->name + " is not running");
@@ -100,11 +105,19 @@ class Controller {
     return absl::UnavailableError("the StatefulSet " + name + " has a new revision");
   }
 
-  // The pods of a failed node keep their Ready condition for almost a minute.
-  absl::Status ProbeOthers(const std::vector<Pod>& pods, const Pod& next) {
-    if (!next.started && !next.ready) return absl::OkStatus();
+  bool Passes(const std::string& url) { return !url.empty() && api_.Probe(url).ok(); }
+
+  // A pod's status can be wrong either way. The pods of a failed node keep their Ready condition for almost a minute,
+  // and a kubelet that restarts or is cut off makes running containers look stopped or unready.
+  absl::Status VerifyStates(const std::vector<Pod>& pods, const Pod& next) {
+    if (!next.started && !next.ready) {
+      if (!Passes(next.startup_url)) return absl::OkStatus();
+      return absl::UnavailableError(next.name + " is running, although its kubelet does not report that");
+    }
+    // A serving pod may stay unready because of a sidecar, which the update may fix.
+    const bool is_serving = next.ready || Passes(next.readiness_url);
     for (const Pod& pod : pods) {
-      if (&pod == &next || !pod.ready) continue;
+      if (&pod == &next || !(is_serving || pod.ready)) continue;
       if (const absl::Status status = api_.Probe(pod.readiness_url); !status.ok()) {
         return absl::UnavailableError(pod.name + " fails its readiness probe: " + std::string(status.message()));
       }

@@ -15,6 +15,7 @@ struct Pod {
   std::string name;
   std::string uid;
   std::string resource_version;
+  std::string startup_url;  // the readiness probe's, if the container has no startup probe
   std::string readiness_url;
   bool outdated = false;
   bool started = false;  // the main container is running and has passed its startup probe

@@ -181,6 +181,19 @@ class Pod:
         if not self.silent:
             self._change("PATCH", "/status", {"metadata": {"uid": self._uid}, "status": status})
 
+    def misreport(self, started: bool) -> None:
+        """Reports the running container as unready until `report_again`, as a restarted kubelet does."""
+        self.silent = True
+        status = {
+            "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": self._since.isoformat()}],
+            "containerStatuses": [{"name": self.spec["containers"][0]["name"], "ready": False, "started": started}],
+        }
+        self._change("PATCH", "/status", {"status": status})
+
+    def report_again(self) -> None:
+        self.silent = False
+        self._report("Running", self.ready, self._started)
+
     def _change(self, method: str, subresource: str, body: Json) -> None:
         try:
             self._api.call(method, f"namespaces/{self.namespace}/pods/{self.name}{subresource}", body)

@@ -1,6 +1,7 @@
 """Upgrades clusters with the real StatefulSet controller and real brokers. Start it with `run rollout`."""
 
 import os
+import re
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -13,6 +14,7 @@ from tools import (
     CHART,
     PLAINTEXT,
     RELEASED,
+    ROOT,
     TIMEOUT_SECONDS,
     WITHOUT_ROLLOUT_CONTROLLER,
     CommandError,
@@ -125,6 +127,31 @@ class Rollout(KubernetesTest):
                 stdin=run("helm", "template", "penstock", CHART, only, *settings(PLAINTEXT, "cluster")),
             )
             release.upgrade("cluster.rollout.createRbac=false")
+            self.assert_safe_and_complete(release)
+
+    def test_the_documented_restart_waits_and_spares_a_pod_that_only_looks_down(self) -> None:
+        page = (ROOT / "docs/operations/kubernetes.md").read_text()
+        restart, wait = (re.findall(rf"(?m)^kubectl rollout {verb} [^#\n]*", page)[0] for verb in ("restart", "status"))
+        with self.release("misreported") as release:
+            release.upgrade("small", "cluster")
+            [failed], [serving] = release.pods("penstock-0"), release.pods("penstock-2")
+            failed.silent = True
+            self.stop(release, failed.name)
+            serving.misreport(started=False)
+            run(*restart.split())
+            with self.assertRaisesRegex(CommandError, "timed out"):
+                run(*wait.split(), "--timeout=1s")
+            release.expect_log("rollout", "penstock-2 is running, although")
+            serving.misreport(started=True)
+            release.expect_log("rollout", "penstock-0 fails its readiness probe")
+            self.assertEqual(replaced(release), [])
+
+            serving.report_again()
+            self.kubelet.down.clear()
+            eventually("the broker is back", lambda: failed.ready)
+            failed.report_again()
+            run(*wait.split(), f"--timeout={TIMEOUT_SECONDS}s")
+            self.assertEqual(replaced(release), BROKERS)
             self.assert_safe_and_complete(release)
 
     def test_kubectl_apply_and_restart(self) -> None:
