@@ -1,5 +1,6 @@
 // The streams and store copies between the brokers of a SimCluster.
 
+#include <algorithm>
 #include <utility>
 
 #include "broker/storage/applied.h"
@@ -28,6 +29,9 @@ void SimCluster::Step(int broker) {
     Link(broker, to, [this, broker, to, entries] {
       if (node(to).member.leader != id(broker)) return;
       OnLeader(to, Followers::Follower::State::kFollows);
+      if (node(to).member.fetch != 0 && PrefersCopy(to)) return;
+      const auto overflows = [&](const Entry& entry) { return Backlog(entry.id) > DiskSize(to); };
+      if (log(to).Has(entries.before) && std::ranges::any_of(entries.entries, overflows)) return OnFullDisk(to);
       node(to).member.fed |= entries.epoch == replica(to)->record().epoch && log(to).Has(entries.before);
       replica(to)->OnEntries(entries, now());
     });
@@ -41,7 +45,7 @@ void SimCluster::Step(int broker) {
   Send(broker, {std::move(output.requests), {}, {}});
 }
 
-// Uplink::Tend, Member::Report, Peers::TakeReport
+// Uplink::Tend, Member::Report
 void SimCluster::TendUplink(int broker) {
   MemberState& member = node(broker).member;
   const Replica& own = *replica(broker);
@@ -55,26 +59,39 @@ void SimCluster::TendUplink(int broker) {
   if (now() < member.report_at) return;
   member.report_at = now() + 250 * kMilli;
   const int to = Find(named);
-  Link(broker, to,
-       [this, to, card = own.options().card, cluster = found.cluster, stale = own.sees_rollback() ? found.epoch : 0] {
-         if (cluster != replica(to)->record().cluster) return;
-         node(to).member.peers.insert(card.id);
-         replica(to)->OnStaleEpoch(stale, now());
-         if (replica(to)->led_epoch() != 0) replica(to)->Meet(card);
-       });
+  wire::FromFollower message;
+  wire::FromFollower::Report& report = *message.mutable_report();
+  report.set_cluster(found.cluster);
+  ToWire(own.options().card, report.mutable_card());
+  report.set_format(own.options().format);
+  report.set_short_of_space(node(broker).disk >= DiskLevel::kShort);
+  report.set_recently_short(node(broker).disk >= DiskLevel::kRecentlyShort);
+  if (own.sees_rollback()) report.set_stale_epoch(found.epoch);
+  Link(broker, to, [this, broker, to, message] {
+    node(to).member.peers->OnMessage(Of(broker).life, message, 0, applied(to), now());
+  });
 }
 
-// Peers::TakeProgress
 void SimCluster::OnProgress(int leader, int follower, const Progress& progress) {
-  if (!node(leader).member.peers.contains(progress.from)) return;
-  replica(leader)->OnProgress(progress, now());
-  const Followers::Follower* const known = replica(leader)->follower(progress.from);
-  if (known == nullptr || progress.epoch != replica(leader)->led_epoch()) return;
-  node(leader).member.reported_health[progress.from] = progress.health;
-  if (known->state == Followers::Follower::State::kFollows) return;
-  Link(leader, follower, [this, leader, follower, verdict = known->state] {
-    if (node(follower).member.leader == id(leader)) OnLeader(follower, verdict);
-  });
+  MemberState& member = node(leader).member;
+  wire::FromFollower message;
+  ToWire(progress, message.mutable_progress());
+  member.peers->OnMessage(Of(follower).life, message, 0, applied(leader), now());
+  const Peers::Peer* const peer = member.peers->Find(progress.from, now());
+  if (peer != nullptr && peer->stream == Of(follower).life && progress.epoch == replica(leader)->led_epoch()) {
+    member.reported_health[progress.from] = progress.health;
+  }
+}
+
+void SimCluster::SendVerdict(int leader, uint64_t stream, wire::FromLeader::Verdict verdict) {
+  using State = Followers::Follower::State;
+  const State state = verdict == wire::FromLeader::VERDICT_NEEDS_COPY ? State::kNeedsCopy : State::kForeign;
+  for (int follower = 0; follower < kBrokers; ++follower) {
+    if (Of(follower).life != stream) continue;
+    Link(leader, follower, [this, leader, follower, state] {
+      if (node(follower).member.leader == id(leader)) OnLeader(follower, state);
+    });
+  }
 }
 
 // Uplink::OnHeard
@@ -83,12 +100,19 @@ void SimCluster::OnLeader(int follower, Followers::Follower::State verdict) {
   Node& self = node(follower);
   const RecordWatch& watch = replica(follower)->watch();
   const bool may_copy = watch.state() == RecordWatch::State::kKnown && watch.found().cluster == self.noted.cluster;
-  const bool needs_repair = verdict == Verdict::kFollows && self.integrity->health() != StoreHealth::kIntact;
-  if (!may_copy || (verdict != Verdict::kNeedsCopy && !needs_repair)) {
+  const bool wants_copy =
+      verdict == Verdict::kFollows && (self.integrity->health() != StoreHealth::kIntact || PrefersCopy(follower));
+  if (!may_copy || (verdict != Verdict::kNeedsCopy && !wants_copy)) {
     self.member.fetch = 0;
   } else if (self.member.fetch == 0 && now() >= self.member.fetch_at) {
     Fetch(follower, Find(self.member.leader));
   }
+}
+
+// Uplink::PrefersCopy
+bool SimCluster::PrefersCopy(int follower) {
+  return node(follower).member.avoids_replay && replica(follower)->watch().found().last.sequence > 0 &&
+         log(follower).last().sequence == 0 && node(follower).integrity->health() == StoreHealth::kIntact;
 }
 
 // Member::SendCopy
@@ -109,20 +133,35 @@ absl::StatusOr<std::shared_ptr<FaultyStore>> SimCluster::SendCopy(int leader, in
 void SimCluster::Fetch(int follower, int leader) {
   const uint64_t fetch = node(follower).member.fetch = random_.Bits() | 1;
   const auto copy = SendCopy(leader, follower);
-  In(follower, Of(follower).life, now() + random_.About(300 * kMilli), [this, follower, fetch, copy](Broker&) {
-    MemberState& member = node(follower).member;
-    if (member.fetch != fetch) return;
-    member.fetch = 0;
+  const auto still_waits = [this, follower, fetch] { return node(follower).member.fetch == fetch; };
+  In(follower, Of(follower).life, now() + random_.About(300 * kMilli), [=, this](Broker&) {
+    if (!still_waits()) return;
     const absl::Status status = copy.ok() ? (*copy)->Verify() : copy.status();
-    if (status.ok() && ReadApplied(**copy, 0).value().sequence >= log(follower).base().sequence) {
-      const bool repairs = node(follower).integrity->health() != StoreHealth::kIntact;
-      return Replace(follower, (*copy)->Copy(), repairs ? Replacement::kRepair : Replacement::kCatchUp);
+    if (!status.ok()) return OnFailedFetch(follower, status);
+    const Applied last = ReadApplied(**copy, 0).value();
+    const bool repairs = node(follower).integrity->health() != StoreHealth::kIntact;
+    if (const Span size = Backlog({last.sequence, last.epoch, last.hash});
+        size > DiskSize(follower) - UsedSpace(follower)) {
+      Count("copies that do not fit", follower);
+      if (size < DiskSize(follower)) AskToDiscard(follower, leader, /*is_closed=*/false, still_waits);
+      return In(follower, Of(follower).life, now() + kSecond, [=, this](Broker&) {
+        if (still_waits()) OnFailedFetch(follower, absl::ResourceExhaustedError("the copy does not fit"));
+      });
     }
-    const bool is_corrupt = repair::IsCorruption(status);
-    Count(is_corrupt ? "corrupt copies rejected" : "failed copies", follower);
-    member.fetch_at = is_corrupt && !member.suspects_leader ? now() : now() + 5 * kSecond;
-    member.suspects_leader |= is_corrupt;
+    if (last.sequence < log(follower).base().sequence)
+      return OnFailedFetch(follower, absl::UnavailableError("too old"));
+    Replace(follower, (*copy)->Copy(), repairs ? Replacement::kRepair : Replacement::kCatchUp);
   });
+}
+
+void SimCluster::OnFailedFetch(int follower, const absl::Status& status) {
+  MemberState& member = node(follower).member;
+  const bool is_corrupt = repair::IsCorruption(status);
+  Count(is_corrupt ? "corrupt copies rejected" : "failed copies", follower);
+  member.fetch = 0;
+  member.fetch_at = is_corrupt && !member.suspects_leader ? now() : now() + 5 * kSecond;
+  member.suspects_leader |= is_corrupt;
+  member.avoids_replay = false;
 }
 
 }  // namespace penstock::broker::cluster_sim

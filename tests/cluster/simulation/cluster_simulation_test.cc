@@ -36,17 +36,44 @@ TEST_F(ClusterSimulationTest, NothingIsLostWhileOneReplicaIsIntact) {
     if (kind.writer == Writer::kMixed) continue;
     EXPECT_GT(events[fmt::format("failed reads: {}", kind.name)], 0u) << kind.name;
   }
-  for (const char* event :
-       {"unreadable records", "flipped bits", "unusable stores", "repairs", "corrupt copies rejected",
-        "copies to catch up", "handovers by corrupt leaders", "etcd restores", "etcd wipes", "stale terms", "rebuilds",
-        "refused rebuilds", "rebuilds with --accept-loss", "superseded stores", "begin --anew", "copies 1", "forget",
-        "lost disks", "tasks checked"}) {
+  for (const char* event : {"unreadable records",
+                            "flipped bits",
+                            "unusable stores",
+                            "repairs",
+                            "corrupt copies rejected",
+                            "copies to catch up",
+                            "handovers by corrupt leaders",
+                            "etcd restores",
+                            "etcd wipes",
+                            "stale terms",
+                            "rebuilds",
+                            "refused rebuilds",
+                            "rebuilds with --accept-loss",
+                            "superseded stores",
+                            "begin --anew",
+                            "copies 1",
+                            "forget",
+                            "lost disks",
+                            "tasks checked",
+                            "enqueues rejected for the leader's disk",
+                            "enqueues rejected for followers' disks",
+                            "handovers for disk space",
+                            "full disks",
+                            "copies that do not fit",
+                            "discarded stores"}) {
     EXPECT_GT(events[event], 0u) << event;
   }
   for (const char* event :
        {"circuit: probe after a restart", "lookup: served after a restart", "lookup: fresh but invalidated"}) {
     EXPECT_GT(events[event], 0u) << event;
   }
+}
+
+TEST_F(ClusterSimulationTest, DetectsALeaderThatFillsItsFollowersDisks) {
+  for (uint64_t seed = 4; seed <= kDefaultSeeds; seed += 4) {
+    if (RunScenarioIgnoringFollowersDisks(seed).problems.contains("the backlog still fits")) return;
+  }
+  FAIL() << "no seed has detected it";
 }
 
 TEST_F(ClusterSimulationTest, TheSeedDeterminesTheRun) {

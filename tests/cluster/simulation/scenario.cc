@@ -21,6 +21,8 @@ constexpr Span kRecoveryLimit = 90 * kSecond;
 bool HasBacklog(uint64_t seed) { return seed % 16 == 2; }
 bool HasStragglers(uint64_t seed) { return seed % 16 == 5; }
 
+bool HasSmallDisks(uint64_t seed) { return seed % 4 == 0; }
+
 SimConfig DrawWorkload(uint64_t seed) {
   SimConfig config = DrawConfig(seed);
   const auto use_only = [&](std::initializer_list<Feature> features) {
@@ -61,12 +63,18 @@ class Scenario {
         world_(world),
         cluster_(world_.loop(), seed, uint64_t{4} << (3 * random_.Below(4))),
         host_(world_, cluster_),
-        nemesis_(cluster_, seed) {
+        nemesis_(cluster_, seed),
+        has_small_disks_(HasSmallDisks(seed) && !world.has_workload()) {
     for (const RecordKind& kind : kRecordKinds) {
       if (Targets(kind)) nemesis_.Target(kind.name, random_.Between(0, world_.config().span));
     }
     for (const char* rare : {"segment", "compacted block", "attempt", "result"}) nemesis_.Target(rare, 0);
+    for (int broker = 0; has_small_disks_ && broker < SimCluster::kBrokers; ++broker) {
+      if (!random_.OneIn(3)) cluster_.SetDiskSize(broker, SimCluster::kWatermark + random_.Between(1, 5 * kSecond));
+    }
   }
+
+  SimCluster& cluster() { return cluster_; }
 
   ScenarioResult Run() {
     try {
@@ -106,12 +114,25 @@ class Scenario {
       if (cluster_.record().epoch == 0) cluster_.replica(0)->BeginAnew(0, cluster_.now(), origin);
     } else {
       world_.quiet() ? nemesis_.Heal() : nemesis_.Inject();
+      if (has_small_disks_) TendDisks();
     }
     if (!world_.quiet() || (host_.serves() && !cluster_.rolled_back())) served_at_ = cluster_.now();
     cluster_.Expect(cluster_.now() < served_at_ + kRecoveryLimit, "the cluster recovers when the faults have ended");
     if (host_.serves() && (!world_.quiet() || cluster_.rolled_back())) UseApiRecords();
     if (!ReportProblem())
       world_.loop().After(random_.Between(1, random_.OneIn(5) ? 20 * kMilli : 3 * kSecond), [this] { Supervise(); });
+  }
+
+  void TendDisks() {
+    using Trend = SimCluster::Trend;
+    const bool grows = cluster_.now() < world_.config().span * 3 / 4;
+    cluster_.SetBacklogTrend(world_.quiet() ? Trend::kPurged : grows ? Trend::kGrows : Trend::kShrinks);
+    if (!world_.quiet() || cluster_.CanFreeSpace()) could_free_space_at_ = cluster_.now();
+    if (cluster_.now() - could_free_space_at_ < 10 * kSecond) return;
+    // A full disk and another fault together need an operator.
+    for (int broker = 0; broker < SimCluster::kBrokers; ++broker) cluster_.SetDiskSize(broker, SimCluster::kLargeDisk);
+    cluster_.Count("enlarged disks");
+    has_small_disks_ = false;
   }
 
   bool ReportProblem() {
@@ -158,6 +179,8 @@ class Scenario {
   SimCluster cluster_;
   EngineHost host_;
   Nemesis nemesis_;
+  bool has_small_disks_;
+  Span could_free_space_at_ = 0;
   bool formed_ = false;
   bool settled_ = false;
   Span served_at_ = 0;
@@ -168,6 +191,13 @@ class Scenario {
 ScenarioResult RunScenario(uint64_t seed) {
   SimWorld world(DrawWorkload(seed));
   return RunScenario(world);
+}
+
+ScenarioResult RunScenarioIgnoringFollowersDisks(uint64_t seed) {
+  SimWorld world(DrawWorkload(seed));
+  Scenario scenario(world, seed);
+  scenario.cluster().IgnoreFollowersDisks();
+  return scenario.Run();
 }
 
 ScenarioResult RunScenario(SimWorld& world) { return Scenario(world, world.config().seed).Run(); }

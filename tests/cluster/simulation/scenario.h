@@ -19,6 +19,8 @@ struct ScenarioResult {
 
 // Runs the workload and the faults of a seed, lets the cluster recover, and checks the stores and the history.
 ScenarioResult RunScenario(uint64_t seed);
+// The same with a leader that judges only its own disk.
+ScenarioResult RunScenarioIgnoringFollowersDisks(uint64_t seed);
 // Runs a world that has its own workload.
 ScenarioResult RunScenario(SimWorld& world);
 

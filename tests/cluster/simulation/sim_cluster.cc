@@ -70,6 +70,7 @@ void SimCluster::ResetLog(int broker, const CommitId& base) {
 void SimCluster::Start(int broker) {
   if (replica(broker) != nullptr) return;
   node(broker).integrity = std::make_unique<repair::Integrity>();
+  node(broker).gauge = {};
   Open(broker);
 }
 
@@ -91,6 +92,13 @@ void SimCluster::Open(int broker) {
   self.checked = repair::MakeCheckedStore(*self.store, *self.integrity);
   ClusterWorld::Start(broker);
   replica(broker)->SetNoted(self.noted);
+  const Replica::Options& options = replica(broker)->options();
+  self.member.peers = std::make_unique<Peers>(options.card, *replica(broker), options.failover_after,
+                                              [this, broker](uint64_t stream, const wire::FromLeader& message) {
+                                                SendVerdict(broker, stream, message.verdict());
+                                              });
+  self.member.avoids_replay = self.noted.cluster != 0;
+  self.awaits_space = false;
   self.integrity->ResetGate();
   Count("starts", broker);
 }
@@ -98,6 +106,7 @@ void SimCluster::Open(int broker) {
 void SimCluster::Stop(int broker, uint64_t unsynced_kept) {
   hooks_.on_stop(broker);
   node(broker).member = {};
+  node(broker).awaits_space = false;
   ClusterWorld::Stop(broker, unsynced_kept);
 }
 
@@ -122,7 +131,7 @@ void SimCluster::Scrub(int broker) {
 
 // ClusterFolder::InstallCopy
 void SimCluster::Replace(int broker, std::unique_ptr<FaultyStore> store, Replacement replacement) {
-  constexpr std::array kEvents = {"copies to catch up", "repairs", "superseded stores"};
+  constexpr std::array kEvents = {"copies to catch up", "repairs", "superseded stores", "discarded stores"};
   Count(kEvents.at(static_cast<size_t>(replacement)), broker);
   Expect(store->intact(), "only intact copies are installed");
   Stop(broker, UINT32_MAX);
@@ -139,7 +148,8 @@ void SimCluster::Replace(int broker, std::unique_ptr<FaultyStore> store, Replace
 // Member::Turn
 void SimCluster::Turn(int broker) {
   Node& self = node(broker);
-  if (!NoteRecord(broker)) return;
+  if (self.awaits_space || !NoteRecord(broker)) return;
+  self.disk = self.gauge.Update(DiskSize(broker) - UsedSpace(broker) < kWatermark, /*is_critical=*/false, now());
   Replica& own = *replica(broker);
   own.SetHealth(self.integrity->health());
   self.marked_corrupt = self.integrity->health() != StoreHealth::kIntact;
@@ -218,6 +228,14 @@ bool SimCluster::TendTerm(int broker) {
     term->stale = !tree_.Contains(log(broker).last(), last_acknowledged_);
     Count(term->stale ? "stale terms" : "terms", broker);
   }
+  // Steering::HandOverIfUnsuited
+  if (MemberState& member = node(broker).member; !term->recalled && now() >= member.next_handover) {
+    if (const Peers::Peer* const next = BetterLeader(own, *member.peers, node(broker).disk, now())) {
+      hand_over_ = Find(next->card.id);
+      member.next_handover = now() + 10 * kSecond;
+      Count("handovers for disk space", broker);
+    }
+  }
   if (hand_over_ || std::exchange(renew_, false) || !plan.serves() || plan.skipping != integrity.skipping() ||
       integrity.blocked())
     term->Recall();
@@ -225,7 +243,10 @@ bool SimCluster::TendTerm(int broker) {
   if (term->request) {
     if (integrity.TakeSkipped()) own.SetDataLoss(true);
     const std::optional<Entry>& entry = term->request->entry;
-    if (entry) tree_.Add(log(broker).last(), entry->id);
+    if (entry) {
+      tree_.Add(log(broker).last(), entry->id);
+      backlog_[entry->id.hash] = NextBacklog(broker);
+    }
     entry ? own.Commit(*entry, now(), term->request->acknowledges) : own.Confirm(now());
     term->submitted = true;
   } else if (term->use == SimTerm::Use::kOver && own.trouble(now()) == Replica::Trouble::kNone) {

@@ -6,9 +6,11 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
+#include <unordered_map>
 
+#include "broker/cluster/disk_space.h"
+#include "broker/cluster/peers.h"
 #include "broker/cluster/repair/succession.h"
 #include "tests/cluster/cluster_world.h"
 #include "tests/cluster/simulation/commit_tree.h"
@@ -48,8 +50,8 @@ struct SimTerm {
   }
 };
 
-// A ClusterWorld whose brokers have stores. It connects the real Replica, Integrity, checked store and PlanTerm as
-// broker/cluster does. The comments name the function that each part mirrors, and must be changed with.
+// A ClusterWorld whose brokers have stores. It connects the real Replica, Peers, Integrity, checked store and
+// PlanTerm as broker/cluster does. The comments name the function that each part mirrors, and must be changed with.
 class SimCluster final : public ClusterWorld {
  public:
   // What lives as long as the store is open.
@@ -59,12 +61,14 @@ class SimCluster final : public ClusterWorld {
     BrokerId leader;
     Span report_at = 0;
     std::array<Span, kBrokers> heard = {};  // when each broker's latest message was sent
-    std::set<BrokerId> peers;
+    std::unique_ptr<Peers> peers;           // a follower's life identifies its stream
     std::map<BrokerId, StoreHealth> reported_health;
     uint64_t judged_request = 0;
     uint64_t fetch = 0;  // identifies the running fetch
     Span fetch_at = 0;
     bool suspects_leader = false;
+    bool avoids_replay = false;
+    Span next_handover = 0;
   };
   struct Node {
     // On disk:
@@ -75,6 +79,9 @@ class SimCluster final : public ClusterWorld {
     // In memory:
     std::unique_ptr<repair::Integrity> integrity;
     std::unique_ptr<Store> checked;
+    DiskGauge gauge;
+    DiskLevel disk = DiskLevel::kRoomy;
+    bool awaits_space = false;  // the process runs, but has closed its store
     MemberState member;
   };
   struct Hooks {
@@ -105,6 +112,17 @@ class SimCluster final : public ClusterWorld {
   void Pause(int broker, Span time) override;
   void Scrub(int broker);
 
+  // --- disks: cluster_disks.cc ---
+  static constexpr Span kWatermark = 3 * kSecond;
+  static constexpr Span kLargeDisk = kHour;
+  enum class Trend : uint8_t { kGrows, kShrinks, kPurged };
+  void SetDiskSize(int broker, Span size) { disk_sizes_[static_cast<size_t>(broker)] = size; }
+  void SetBacklogTrend(Trend trend) { trend_ = trend; }
+  // A defect, to test the oracle.
+  void IgnoreFollowersDisks() { ignores_followers_disks_ = true; }
+  // The backlog is gone and two replicas are in sync, so a third must recover from a full disk without help.
+  bool CanFreeSpace();
+
   // --- the oracle: cluster_oracle.cc ---
   // Whether a broker other than `except` has an intact store from which the cluster can recover.
   bool HasIntactReplica(int except);
@@ -121,7 +139,7 @@ class SimCluster final : public ClusterWorld {
   bool Converged();
 
  private:
-  enum class Replacement : uint8_t { kCatchUp, kRepair, kReset };
+  enum class Replacement : uint8_t { kCatchUp, kRepair, kReset, kDiscard };
 
   // sim_cluster.cc
   void NewDisk(int broker) override;
@@ -143,9 +161,22 @@ class SimCluster final : public ClusterWorld {
   void Link(int from, int to, const std::function<void()>& arrive);
   void TendUplink(int broker);
   void OnProgress(int leader, int follower, const Progress& progress);
+  void SendVerdict(int leader, uint64_t stream, wire::FromLeader::Verdict verdict);
   void OnLeader(int follower, Followers::Follower::State verdict);
+  bool PrefersCopy(int follower);
   void Fetch(int follower, int leader);
+  void OnFailedFetch(int follower, const absl::Status& status);
   absl::StatusOr<std::shared_ptr<FaultyStore>> SendCopy(int leader, int follower);
+
+  // cluster_disks.cc
+  Span Backlog(const CommitId& commit) const;
+  Span DiskSize(int broker) const { return disk_sizes_[static_cast<size_t>(broker)]; }
+  Span UsedSpace(int broker) { return Backlog(log(broker).last()); }
+  // After the commit that the leader is about to make.
+  Span NextBacklog(int leader);
+  void OnFullDisk(int broker);
+  void AskToDiscard(int follower, int leader, bool is_closed, const std::function<bool()>& still_waits);
+  void Discard(int broker, const ClusterRecord& record);
 
   // cluster_oracle.cc
   void JudgeChange(const ClusterRecord& change) override;
@@ -167,6 +198,12 @@ class SimCluster final : public ClusterWorld {
   std::optional<CommitId> before_rollback_;  // the record's last commit
   bool diverged_ = false;
   bool loss_accepted_ = false;
+  std::array<Span, kBrokers> disk_sizes_ = {kLargeDisk, kLargeDisk, kLargeDisk};
+  std::unordered_map<uint64_t, Span> backlog_;  // by the hash of a commit
+  Trend trend_ = Trend::kPurged;
+  Span last_batch_at_ = 0;
+  uint32_t least_copies_ = 2;  // with which the backlog has grown
+  bool ignores_followers_disks_ = false;
 };
 
 }  // namespace penstock::broker::cluster_sim
