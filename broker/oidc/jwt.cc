@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
+#include "common/json/shallow_object.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -60,16 +61,7 @@ bool IsBase64Url(std::string_view text) {
   return !text.empty() && text.size() % 4 != 1 && std::all_of(text.begin(), text.end(), is_digit);
 }
 
-nlohmann::json ParseObject(std::string_view text) {
-  bool too_deep = false;
-  const auto check_depth = [&too_deep](int depth, nlohmann::json::parse_event_t, nlohmann::json&) {
-    too_deep |= depth > kJsonDepthMax;
-    return true;
-  };
-  nlohmann::json value = nlohmann::json::parse(text, check_depth, /*allow_exceptions=*/false);
-  if (too_deep || !value.is_object()) return nullptr;
-  return value;
-}
+nlohmann::json ParseObject(std::string_view text) { return ParseShallowObject(text, kJsonDepthMax); }
 
 std::string StringMember(const nlohmann::json& object, const char* name) {
   const auto found = object.find(name);

@@ -7,21 +7,16 @@
 #include <string>
 #include <string_view>
 
+#include "common/json/shallow_object.h"
+
 namespace penstock::broker::sqs {
 
-// Returns null unless the text is an object. Deep nesting is rejected, because copying and printing are recursive.
+// Returns null unless the text is a small, shallow object.
 inline nlohmann::json ParseJsonObject(std::string_view text) {
   constexpr size_t kBytesMax = 32 << 10;
   constexpr int kDepthMax = 16;
   if (text.size() > kBytesMax) return nullptr;
-  bool too_deep = false;
-  const auto keep = [&](int depth, nlohmann::json::parse_event_t, nlohmann::json&) {
-    too_deep |= depth > kDepthMax;
-    return true;
-  };
-  nlohmann::json parsed = nlohmann::json::parse(text, keep, /*allow_exceptions=*/false);
-  if (too_deep || !parsed.is_object()) return nullptr;
-  return parsed;
+  return ParseShallowObject(text, kDepthMax);
 }
 
 // Empty unless `object` has such a member and it is a string.
