@@ -18,6 +18,7 @@
 #include "common/grpc/grpc_threads.h"
 #include "common/logging.h"
 #include "common/random.h"
+#include "common/token_expiry.h"
 #include "common/units.h"
 #include "fmt/format.h"
 #include "google/protobuf/io/coded_stream.h"
@@ -573,7 +574,9 @@ void EnqueueStream::OnDone(const grpc::Status& result) {
     HandOn(&answers);
     // Brokers that differ about the partitions are not asked in a loop.
     if (!is_news) reconnect_at_ = ElapsedNow() + Backoff(options_, ++failures_);
-  } else if (attempt_->retired()) {
+  } else if (attempt_->retired() || IsEndedByTokenExpiry(status)) {
+    // The broker has not failed, so even a client that fails fast resends on a new stream.
+    attempt_->RequireProtocolCheck();
     OnRetired();
   } else if (closing_ != Closing::kDone) {
     OnCut(status.ok() ? absl::UnavailableError("the stream was closed") : status, &answers);

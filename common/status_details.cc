@@ -1,6 +1,7 @@
 #include "common/status_details.h"
 
 #include "common/text.h"
+#include "common/token_expiry.h"
 #include "common/utf8.h"
 #include "common/version.h"
 #include "fmt/format.h"
@@ -16,6 +17,7 @@ constexpr char kNotLeader[] = "NOT_LEADER";
 constexpr char kOtherPartition[] = "OTHER_PARTITION";
 constexpr char kRowRejected[] = "ROW_REJECTED";
 constexpr char kScheduleDeclared[] = "SCHEDULE_DECLARED";
+constexpr char kTokenExpired[] = "TOKEN_EXPIRED";
 
 template <class Detail>
 void SetDetail(absl::Status& status, const Detail& detail) {
@@ -101,6 +103,12 @@ absl::Status BrokerIsOlder(std::string_view broker) {
 }
 
 bool IsBrokerOlder(const absl::Status& status) { return ValueOfReason(status, kBrokerTooOld, "broker").has_value(); }
+
+absl::Status EndedByTokenExpiry() {
+  return WithReason(absl::UnavailableError("the token has expired; reconnect"), kTokenExpired, "", "");
+}
+
+bool IsEndedByTokenExpiry(const absl::Status& status) { return ValueOfReason(status, kTokenExpired, "").has_value(); }
 
 absl::Status RowRejected(std::string_view message) {
   return WithReason(absl::FailedPreconditionError(ToAbsl(message)), kRowRejected, "", "");

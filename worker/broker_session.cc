@@ -13,6 +13,7 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
+#include "common/token_expiry.h"
 #include "fmt/format.h"
 #include "worker/frame_convert.h"
 
@@ -250,6 +251,10 @@ void BrokerSession::OnDone(const grpc::Status& result) {
   }
   if (!was_connected && IsRejection(status)) {
     OnRejected(status);
+  } else if (IsEndedByTokenExpiry(status)) {
+    LogFor("worker").info("token expired broker={}; reconnecting", attempt_->broker());
+    attempt_->RequireProtocolCheck();  // a load balancer may choose another broker
+    reconnect_at_ = ElapsedNow() + core_.NextBackoff(RandomFraction());
   } else {
     ScheduleReconnect(status, was_connected);
   }

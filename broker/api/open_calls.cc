@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "common/clock.h"
+#include "common/token_expiry.h"
+
 namespace penstock::broker {
 
 void OpenCalls::Add(const std::shared_ptr<OpenCall>& call, std::shared_ptr<const Pass> pass) {
@@ -11,7 +14,7 @@ void OpenCalls::Add(const std::shared_ptr<OpenCall>& call, std::shared_ptr<const
     calls_.emplace(call.get(), Entry{call, std::move(pass)});
     stop = stopped_;
   }
-  if (stop) call->Stop();
+  if (stop) call->Stop(StoppingError());
 }
 
 void OpenCalls::Remove(const OpenCall* call) {
@@ -37,15 +40,20 @@ std::vector<OpenCalls::Entry> OpenCalls::All() {
 
 void OpenCalls::StopOpen() {
   for (const Entry& entry : All()) {
-    if (const auto call = entry.call.lock()) call->Stop();
+    if (const auto call = entry.call.lock()) call->Stop(StoppingError());
   }
 }
 
 void OpenCalls::RevokeUnless(absl::FunctionRef<bool(const Pass& pass)> holds) {
   for (const Entry& entry : All()) {
     if (entry.pass == nullptr || holds(*entry.pass)) continue;
-    if (const auto call = entry.call.lock()) call->Revoke();
+    if (const auto call = entry.call.lock()) call->Revoke(RevokedError(*entry.pass));
   }
+}
+
+absl::Status RevokedError(const Pass& pass) {
+  if (WallNow() >= pass.grant.ends) return EndedByTokenExpiry();
+  return absl::UnavailableError("the caller's permissions or credentials have changed; reconnect");
 }
 
 }  // namespace penstock::broker

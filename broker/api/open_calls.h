@@ -16,11 +16,11 @@ namespace penstock::broker {
 class OpenCall {
  public:
   virtual ~OpenCall() = default;
-  // The broker stops, or starts its engine anew: ends the call with UNAVAILABLE. Any thread, more than once; must not
+  // Ends the call with `why`, because the broker stops or restarts its engine. Any thread, more than once; must not
   // block.
-  virtual void Stop() = 0;
-  // The same because its caller's rights have changed, while the core goes on.
-  virtual void Revoke() { Stop(); }
+  virtual void Stop(const absl::Status& why) = 0;
+  // Like Stop, but the core continues: the caller's token has expired, or its permissions have changed.
+  virtual void Revoke(const absl::Status& why) { Stop(why); }
 };
 
 // Every open call, so that a stopping broker can end them. Any thread; owned by the edge.
@@ -47,11 +47,11 @@ class OpenCalls {
   absl::flat_hash_map<const OpenCall*, Entry> calls_ ABSL_GUARDED_BY(mu_);
 };
 
-// What such a call ends with.
+// The statuses of a stopped and of a revoked call. Both are UNAVAILABLE, so that clients reconnect.
 inline absl::Status StoppingError() {
-  return absl::UnavailableError(
-      "the broker is stopping or restarting, or the token has expired, or permissions have changed; reconnect");
+  return absl::UnavailableError("the broker is stopping or restarting; reconnect");
 }
+absl::Status RevokedError(const Pass& pass);
 
 }  // namespace penstock::broker
 

@@ -46,7 +46,7 @@ class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream
            std::shared_ptr<outbound::Reservation> reserved = nullptr);
   // The first end counts; it comes after what is being written.
   void End(const absl::Status& status);
-  void Stop() override { End(StoppingError()); }
+  void Stop(const absl::Status& why) override { End(why); }
 
  protected:
   // To be called once for each Write. False: the caller is gone.

@@ -137,7 +137,8 @@ class Forwarder::Passed final : public grpc::ClientReadReactor<Message>,
     StartCall();
   }
 
-  void Stop() override {
+  void Stop(const absl::Status&) override { Cancel(); }
+  void Cancel() {
     {
       MutexLock lock(mu_);
       stopped_ = true;
@@ -145,7 +146,7 @@ class Forwarder::Passed final : public grpc::ClientReadReactor<Message>,
     context.TryCancel();
     OnWritten();
   }
-  void OnEnd() override { Stop(); }
+  void OnEnd() override { Cancel(); }
   void OnWritten() override {
     MutexLock lock(mu_);
     if (std::exchange(paused_, false)) StartRead(response_);
@@ -266,7 +267,7 @@ std::function<void()> Forwarder::Ask(const std::string& address, const Method& m
   }
   passed->Start(method.name, request, response, nullptr, std::move(done));
   return [weak = std::weak_ptr(passed)] {
-    if (const auto open = weak.lock()) open->Stop();
+    if (const auto open = weak.lock()) open->Cancel();
   };
 }
 
@@ -288,7 +289,7 @@ void Forwarder::Open(const std::string& address, const Method& method, std::shar
     std::unique_ptr<Message> message(read->New());
     read->GetReflection()->Swap(read.get(), message.get());
     // Without the pause, this message could replace an unsent one and leave a gap.
-    if (pauses && !call->Pause()) return stream->Stop();
+    if (pauses && !call->Pause()) return stream->Stop(StoppingError());
     stream->Say(std::move(message));
     if (!pauses) call->StartRead(read.get());
   };

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "common/grpc/status_grpc.h"
 #include "grpcpp/generic/generic_stub.h"
 
 namespace penstock::broker {
@@ -17,7 +18,15 @@ void StreamProxy::Start(const std::shared_ptr<grpc::Channel>& channel, std::stri
   leader_.StartCall();
 }
 
-void StreamProxy::OnCancel() { evicted_ || budget_.HasClosed(client_.caller().peer) ? Evict() : Stop(); }
+void StreamProxy::OnCancel() { evicted_ || budget_.HasClosed(client_.caller().peer) ? Evict() : context_.TryCancel(); }
+
+void StreamProxy::Revoke(const absl::Status& why) {
+  {
+    MutexLock lock(mu_);
+    revoked_ = why;
+  }
+  context_.TryCancel();
+}
 
 void StreamProxy::Evict() {
   MutexLock lock(mu_);
@@ -78,6 +87,10 @@ void StreamProxy::OnWriteDone(bool ok) {
 void StreamProxy::LeaderStream::OnDone(const grpc::Status& status) {
   const std::shared_ptr<StreamProxy> proxy = proxy_.shared_from_this();
   grpc::Status end = proxy->on_end_(status);
+  if (status.error_code() == grpc::StatusCode::CANCELLED) {
+    MutexLock lock(proxy->mu_);
+    if (!proxy->revoked_.ok()) end = ToGrpc(proxy->revoked_);
+  }
   if (proxy->evicted_) {
     end = {grpc::StatusCode::UNAVAILABLE,
            "the forwarding broker has too many unsent responses (limits.memory); reconnect"};

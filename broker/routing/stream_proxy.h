@@ -28,7 +28,8 @@ class StreamProxy final : public StreamHandler, public OpenCall, public std::ena
 
   grpc::ClientContext& context() { return context_; }
   void Start(const std::shared_ptr<grpc::Channel>& channel, std::string path, OnEnd on_end);
-  void Stop() override { context_.TryCancel(); }
+  void Stop(const absl::Status&) override { context_.TryCancel(); }
+  void Revoke(const absl::Status& why) override;
 
  private:
   class LeaderStream final : public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
@@ -68,6 +69,7 @@ class StreamProxy final : public StreamHandler, public OpenCall, public std::ena
   bool writing_request_ ABSL_GUARDED_BY(mu_) = false;
   bool requests_ended_ ABSL_GUARDED_BY(mu_) = false;
   bool leader_closed_ ABSL_GUARDED_BY(mu_) = false;
+  absl::Status revoked_ ABSL_GUARDED_BY(mu_);
 };
 
 }  // namespace penstock::broker

@@ -38,8 +38,8 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
     });
   }
 
-  void Stop() override {
-    if (awaits_first_.exchange(false)) Close(ToGrpc(StoppingError()));
+  void Stop(const absl::Status& why) override {
+    if (awaits_first_.exchange(false)) Close(ToGrpc(why));
   }
 
  private:

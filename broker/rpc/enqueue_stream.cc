@@ -110,10 +110,10 @@ class EnqueueStream final : public StreamHandler,
     }
     Pump();
   }
-  void Stop() override {
+  void Stop(const absl::Status& why) override {
     {
       MutexLock lock(mu_);
-      if (!end_) end_ = StoppingError();
+      if (!end_) end_ = why;
     }
     Pump();
   }

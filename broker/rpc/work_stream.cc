@@ -135,19 +135,19 @@ class WorkStream final : public StreamHandler,
   }
   void OnReply(Reply reply) override { OnCommandRefused(reply.status); }
   // The session is not broken: it is resumed when the broker is back, and must not run into its grace meanwhile.
-  void Stop() override {
+  void Stop(const absl::Status& why) override {
     {
       MutexLock lock(mu_);
       session_ = Session::kOver;
       // After what is on disk: acknowledgements that waited for company, above all.
-      if (!end_) end_ = StoppingError();
+      if (!end_) end_ = why;
     }
     Pump();
   }
   // Its grace begins: it gets no more tasks, and keeps those that it has if it is let in again.
-  void Revoke() override {
+  void Revoke(const absl::Status& why) override {
     LeaveSession();
-    Stop();
+    Stop(why);
   }
 
  private:

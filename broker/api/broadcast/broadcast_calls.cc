@@ -100,7 +100,7 @@ class WaitingRead final : public OpenCall, public std::enable_shared_from_this<W
     if (early_end) Finish(*early_end);
   }
 
-  void Stop() override { End(StoppingError()); }
+  void Stop(const absl::Status& why) override { End(why); }
 
  private:
   // The first call counts. It takes effect once Start no longer needs call_.

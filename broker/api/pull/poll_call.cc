@@ -93,7 +93,7 @@ class PollWaiter final : public Waiter, public OpenCall, public std::enable_shar
     if (ends_call) done_(CallerIsGone());
   }
 
-  void Stop() override { Interrupt(StoppingError()); }
+  void Stop(const absl::Status& why) override { Interrupt(why); }
 
  private:
   // False: there is no room, and the call will run again when there is.

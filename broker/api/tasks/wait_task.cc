@@ -53,8 +53,8 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
   void OnWatchFailed(const absl::Status& status) override {
     if (Claim()) End(status);
   }
-  void Stop() override {
-    if (Claim()) End(StoppingError());
+  void Stop(const absl::Status& why) override {
+    if (Claim()) End(why);
   }
 
  private:

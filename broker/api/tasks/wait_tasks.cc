@@ -59,7 +59,7 @@ class ManyWaiter final : public OpenCall, public std::enable_shared_from_this<Ma
     Advance();
   }
 
-  void Stop() override { Fail(StoppingError()); }
+  void Stop(const absl::Status& why) override { Fail(why); }
 
  private:
   struct Slot {

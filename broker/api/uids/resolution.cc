@@ -118,7 +118,7 @@ Resolution::Resolution(Api& api, const google::protobuf::Message& request, std::
 
 void Resolution::Find(absl::Duration patience, PartitionCalls::Done done) const {
   // The caller's permissions may have changed during a wait.
-  if (pass_ != nullptr && !api_.gate.StillHolds(*pass_, WallNow())) return done(StoppingError());
+  if (pass_ != nullptr && !api_.gate.StillHolds(*pass_, WallNow())) return done(RevokedError(*pass_));
   FindRest(ElapsedNow() + patience, std::make_shared<records::UidRecords>(), std::move(done));
 }
 

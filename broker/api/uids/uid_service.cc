@@ -62,7 +62,7 @@ class UidWaiter final : public OpenCall,
   }
 
   void OnReply(Reply reply) override { End(reply.status); }
-  void Stop() override { End(StoppingError()); }
+  void Stop(const absl::Status& why) override { End(why); }
 
  private:
   // The first status counts. The call lasts until the command is posted, so that the UnwatchCommand follows it.

@@ -463,7 +463,7 @@ TEST(StatusFeedTest, RefusalReachesTheAsker) {
 
 class CountingCall : public OpenCall {
  public:
-  void Stop() override { ++stops; }
+  void Stop(const absl::Status&) override { ++stops; }
   int stops = 0;
 };
 
