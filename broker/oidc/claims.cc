@@ -61,12 +61,21 @@ bool IsEmailUnverified(const nlohmann::json& claims) {
   return verified->is_boolean() ? !verified->get<bool>() : StringMember(claims, "email_verified") != "true";
 }
 
-}  // namespace
+bool IsNamedByEmail(const Issuer& issuer, const nlohmann::json& claims) {
+  const nlohmann::json* user = FindClaim(claims, issuer.user_claim);
+  return user != nullptr && user == FindClaim(claims, "email");
+}
 
-absl::Status CheckIssuerAndAudience(const nlohmann::json& claims, const std::string& url,
-                                    const std::vector<std::string>& audiences) {
-  if (StringMember(claims, "iss") != url) return UnknownIssuer(claims);
-  const std::vector<std::string> named = ClaimStrings(claims, "aud");
+// Amazon Cognito's tokens for client credentials have no `aud`, so their client is the audience. Those that a client
+// holds for a user have another subject, and may be meant for any API.
+std::vector<std::string> BearerAudiences(const nlohmann::json& claims) {
+  const std::string client = StringMember(claims, "client_id");
+  const bool is_cognito_service = !claims.contains("aud") && StringMember(claims, "token_use") == "access" &&
+                                  !client.empty() && client == StringMember(claims, "sub");
+  return is_cognito_service ? std::vector{client} : ClaimStrings(claims, "aud");
+}
+
+absl::Status CheckAudience(const std::vector<std::string>& named, const std::vector<std::string>& audiences) {
   if (std::find_first_of(named.begin(), named.end(), audiences.begin(), audiences.end()) != named.end()) {
     return absl::OkStatus();
   }
@@ -75,12 +84,20 @@ absl::Status CheckIssuerAndAudience(const nlohmann::json& claims, const std::str
                   Excerpt(fmt::format("{}", fmt::join(named, ", ")))));
 }
 
+}  // namespace
+
+absl::Status CheckIssuerAndAudience(const nlohmann::json& claims, const std::string& url,
+                                    const std::vector<std::string>& audiences) {
+  if (StringMember(claims, "iss") != url) return UnknownIssuer(claims);
+  return CheckAudience(ClaimStrings(claims, "aud"), audiences);
+}
+
 absl::StatusOr<const Issuer*> SelectIssuer(const std::vector<Issuer>& issuers, const nlohmann::json& claims) {
   const std::string url = StringMember(claims, "iss");
   absl::Status status = UnknownIssuer(claims);
   for (const Issuer& issuer : issuers) {
     if (issuer.endpoint.url != url) continue;
-    status = CheckIssuerAndAudience(claims, url, issuer.audiences);
+    status = CheckAudience(BearerAudiences(claims), issuer.audiences);
     if (status.ok()) return &issuer;
   }
   return status;
@@ -104,7 +121,7 @@ absl::StatusOr<OidcIdentity> IdentityOf(const Issuer& issuer, const nlohmann::js
     return absl::UnauthenticatedError(
         fmt::format("the JWT has no string claim '{}'; check the issuer's user_claim", Excerpt(issuer.user_claim)));
   }
-  if (user == FindClaim(claims, "email") && IsEmailUnverified(claims)) {
+  if (IsNamedByEmail(issuer, claims) && IsEmailUnverified(claims)) {
     return absl::UnauthenticatedError("the issuer has not verified this email address (email_verified)");
   }
   OidcIdentity identity;
@@ -117,6 +134,21 @@ absl::StatusOr<OidcIdentity> IdentityOf(const Issuer& issuer, const nlohmann::js
   identity.groups = ClaimStrings(claims, issuer.groups_claim);
   ASSIGN_OR_RETURN(identity.expiry, ClaimTime(claims, "exp"));
   return identity;
+}
+
+bool HasGroupsClaim(const Issuer& issuer, const nlohmann::json& claims) {
+  return FindClaim(claims, issuer.groups_claim) != nullptr;
+}
+
+bool LacksEmailVerified(const Issuer& issuer, const nlohmann::json& claims) {
+  return IsNamedByEmail(issuer, claims) && !claims.contains("email_verified");
+}
+
+std::string ExplainGroupOverage(const Issuer& issuer, const nlohmann::json& claims) {
+  const nlohmann::json* omitted = FindClaim(claims, "_claim_names");
+  if (omitted == nullptr || !HasGroupsClaim(issuer, *omitted) || HasGroupsClaim(issuer, claims)) return "";
+  return "The provider sent an overage claim (_claim_names) instead of the groups, as Microsoft Entra ID does above "
+         "200 groups; assign app roles, and set the issuer's groups_claim to 'roles'";
 }
 
 }  // namespace penstock::broker::oidc

@@ -15,7 +15,7 @@ namespace penstock::broker::oidc {
 
 absl::Status CheckIssuerAndAudience(const nlohmann::json& claims, const std::string& url,
                                     const std::vector<std::string>& audiences);
-// The first issuer that accepts the token's `iss` and `aud`.
+// The first issuer that accepts a bearer token's `iss` and audience.
 absl::StatusOr<const Issuer*> SelectIssuer(const std::vector<Issuer>& issuers, const nlohmann::json& claims);
 
 absl::Status CheckNotExpired(const nlohmann::json& claims, absl::Time now);
@@ -24,6 +24,12 @@ absl::Status CheckNotBefore(const nlohmann::json& claims, absl::Time now);
 
 // Requires verified claims. The identity may have expired.
 absl::StatusOr<OidcIdentity> IdentityOf(const Issuer& issuer, const nlohmann::json& claims);
+
+bool HasGroupsClaim(const Issuer& issuer, const nlohmann::json& claims);
+// Whether an email address names the user, and the claims do not say whether it is verified.
+bool LacksEmailVerified(const Issuer& issuer, const nlohmann::json& claims);
+// A sentence for the user if the issuer has replaced the groups with an overage claim. Otherwise empty.
+std::string ExplainGroupOverage(const Issuer& issuer, const nlohmann::json& claims);
 
 }  // namespace penstock::broker::oidc
 

@@ -102,6 +102,11 @@ absl::Status Verifier::VerifyBearer(const AccessPolicy& policy, std::string_view
     ASSIGN_OR_RETURN(OidcIdentity identity, IdentityOf(*issuer, jwt.claims));
     identity.stale = verdict.stale;
     identity.rules = policy.RulesOf(identity);
+    if (const std::string overage = ExplainGroupOverage(*issuer, jwt.claims);
+        !overage.empty() && identity.rules->empty()) {
+      return absl::PermissionDeniedError(
+          fmt::format("no access rule applies to {}. {}", identity.Principal(), overage));
+    }
     identity.policy_id = policy.id();
     credentials->identity = std::make_shared<OidcIdentity>(std::move(identity));
     return absl::OkStatus();

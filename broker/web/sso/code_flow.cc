@@ -144,9 +144,8 @@ absl::StatusOr<nlohmann::json> CodeFlow::RedeemCode(const nlohmann::json& discov
       client_.label, response.status, DescribeOAuthError(tokens)));
 }
 
-// The claims of the ID token take precedence.
-absl::Status CodeFlow::AddUserInfo(const nlohmann::json& discovery, const std::string& access_token,
-                                   nlohmann::json* claims) const {
+absl::StatusOr<nlohmann::json> CodeFlow::FetchUserInfo(const nlohmann::json& discovery,
+                                                       const std::string& access_token) const {
   ASSIGN_OR_RETURN(const std::string url, EndpointUrl(discovery, "userinfo_endpoint"));
   if (!std::ranges::all_of(access_token, [](unsigned char c) { return absl::ascii_isprint(c); })) {
     return absl::UnauthenticatedError(fmt::format("{} issued a malformed access token", client_.label));
@@ -156,18 +155,34 @@ absl::Status CodeFlow::AddUserInfo(const nlohmann::json& discovery, const std::s
   nlohmann::json info = oidc::ParseObject(response.body);
   if (response.status != 200 || !info.is_object()) {
     return absl::FailedPreconditionError(
-        fmt::format("the UserInfo endpoint of {} returned no JSON claims (HTTP {}); ask your administrator to add the "
-                    "claims '{}' and '{}' to the ID token",
-                    client_.label, response.status, attempt_.issuer.user_claim, attempt_.issuer.groups_claim));
+        fmt::format("the UserInfo endpoint of {} returned no JSON claims (HTTP {})", client_.label, response.status));
   }
-  if (StringMember(info, "sub") != StringMember(*claims, "sub")) {
-    return absl::UnauthenticatedError("the UserInfo response and the ID token describe different users");
-  }
-  for (const auto& claim : info.items()) claims->emplace(claim.key(), std::move(claim.value()));
-  return absl::OkStatus();
+  return absl::StatusOr<nlohmann::json>(absl::in_place, std::move(info));
 }
 
-absl::StatusOr<OidcIdentity> CodeFlow::Finish(const nlohmann::json& response) const {
+// `user_info` is the error of a request for the claims that the ID token lacks. No rule denies anything, so missing
+// groups only reduce the user's permissions. A missing email_verified, however, might have been false.
+absl::StatusOr<SignedInUser> CodeFlow::UserOf(const nlohmann::json& claims, const absl::Status& user_info) const {
+  const Issuer& issuer = attempt_.issuer;
+  const auto missing = [&user_info](std::string_view claim) {
+    return fmt::format("lacks the claim '{}', and {}", claim, ToStd(user_info.message()));
+  };
+  absl::StatusOr<OidcIdentity> identity = oidc::IdentityOf(issuer, claims);
+  if (!user_info.ok() && (!identity.ok() || oidc::LacksEmailVerified(issuer, claims))) {
+    const std::string problem =
+        identity.ok() ? "the ID token " + missing("email_verified")
+                      : fmt::format("{}; also, {}", ToStd(identity.status().message()), ToStd(user_info.message()));
+    return absl::Status(user_info.code(), problem);
+  }
+  RETURN_IF_ERROR(identity.status());
+  SignedInUser user = {*std::move(identity), oidc::ExplainGroupOverage(issuer, claims)};
+  if (user.groups_problem.empty() && !user_info.ok()) {
+    user.groups_problem = "The ID token " + missing(issuer.groups_claim);
+  }
+  return user;
+}
+
+absl::StatusOr<SignedInUser> CodeFlow::Finish(const nlohmann::json& response) const {
   RETURN_IF_ERROR(CheckResponse(response));
   ASSIGN_OR_RETURN(const nlohmann::json discovery, Discover());
   ASSIGN_OR_RETURN(const nlohmann::json tokens, RedeemCode(discovery, StringMember(response, "code")));
@@ -176,11 +191,15 @@ absl::StatusOr<OidcIdentity> CodeFlow::Finish(const nlohmann::json& response) co
     return absl::UnauthenticatedError("the ID token's nonce belongs to another sign-in; sign in again");
   }
   // Many providers send the email address and the groups only from the UserInfo endpoint.
-  absl::StatusOr<OidcIdentity> identity = oidc::IdentityOf(attempt_.issuer, claims);
-  const bool complete = identity.ok() && (!identity->groups.empty() || claims.contains(attempt_.issuer.groups_claim));
-  if (complete || !discovery.contains("userinfo_endpoint")) return identity;
-  RETURN_IF_ERROR(AddUserInfo(discovery, StringMember(tokens, "access_token"), &claims));
-  return oidc::IdentityOf(attempt_.issuer, claims);
+  const bool complete = oidc::IdentityOf(attempt_.issuer, claims).ok() && oidc::HasGroupsClaim(attempt_.issuer, claims);
+  if (complete || !discovery.contains("userinfo_endpoint")) return UserOf(claims, absl::OkStatus());
+  const absl::StatusOr<nlohmann::json> info = FetchUserInfo(discovery, StringMember(tokens, "access_token"));
+  if (!info.ok()) return UserOf(claims, info.status());
+  if (StringMember(*info, "sub") != StringMember(claims, "sub")) {
+    return absl::UnauthenticatedError("the UserInfo response and the ID token describe different users");
+  }
+  for (const auto& claim : info->items()) claims.emplace(claim.key(), claim.value());  // the ID token takes precedence
+  return UserOf(claims, absl::OkStatus());
 }
 
 }  // namespace penstock::broker::web::sso

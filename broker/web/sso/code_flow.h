@@ -22,6 +22,11 @@ struct Attempt {
   std::string secret;
 };
 
+struct SignedInUser {
+  OidcIdentity identity;
+  std::string groups_problem;  // a sentence on why the user's groups are unknown; empty: they are known
+};
+
 // OpenID Connect's authorization code flow with PKCE. Its methods block. Errors are written for the user who signs in.
 class CodeFlow {
  public:
@@ -31,7 +36,7 @@ class CodeFlow {
   // `reauthenticate` asks the provider to show its login page even if it has a session.
   absl::StatusOr<std::string> AuthorizationUrl(bool reauthenticate) const;
   // `response` has the query parameters of the provider's redirect.
-  absl::StatusOr<OidcIdentity> Finish(const nlohmann::json& response) const;
+  absl::StatusOr<SignedInUser> Finish(const nlohmann::json& response) const;
 
  private:
   std::string Derive(std::string_view purpose) const;
@@ -40,8 +45,8 @@ class CodeFlow {
   absl::StatusOr<nlohmann::json> Discover() const;
   absl::Status CheckResponse(const nlohmann::json& response) const;
   absl::StatusOr<nlohmann::json> RedeemCode(const nlohmann::json& discovery, const std::string& code) const;
-  absl::Status AddUserInfo(const nlohmann::json& discovery, const std::string& access_token,
-                           nlohmann::json* claims) const;
+  absl::StatusOr<nlohmann::json> FetchUserInfo(const nlohmann::json& discovery, const std::string& access_token) const;
+  absl::StatusOr<SignedInUser> UserOf(const nlohmann::json& claims, const absl::Status& user_info) const;
 
   oidc::Verifier& verifier_;
   const Attempt attempt_;

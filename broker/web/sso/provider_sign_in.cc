@@ -28,7 +28,8 @@ constexpr size_t kQueuedSignInsMax = 32;
 constexpr size_t kAttemptBytesMax = 16 << 10;
 constexpr size_t kGroupsShown = 5;
 
-absl::Status CheckHasRule(const AccessPolicy& policy, const Issuer& issuer, const OidcIdentity& identity) {
+absl::Status CheckHasRule(const AccessPolicy& policy, const Issuer& issuer, const SignedInUser& user) {
+  const OidcIdentity& identity = user.identity;
   const auto has_rule = [&](const std::string& group) { return policy.HasRulesFor(identity.GroupPrincipal(group)); };
   if (policy.HasRulesFor(identity.Principal()) || std::ranges::any_of(identity.groups, has_rule)) {
     return absl::OkStatus();
@@ -38,6 +39,7 @@ absl::Status CheckHasRule(const AccessPolicy& policy, const Issuer& issuer, cons
                                      : fmt::format("Your groups are {}", fmt::join(shown, ", "));
   if (identity.groups.size() > kGroupsShown)
     groups += fmt::format(" and {} more", identity.groups.size() - kGroupsShown);
+  if (!user.groups_problem.empty()) groups = user.groups_problem;
   return absl::PermissionDeniedError(
       fmt::format("no access rule applies to {}; ask your administrator for access. {}", identity.Principal(), groups));
 }
@@ -117,23 +119,28 @@ void ProviderSignIn::Start(const std::shared_ptr<Exchange>& exchange, Attempt at
 void ProviderSignIn::Finish(const std::shared_ptr<Exchange>& exchange, Attempt attempt, nlohmann::json body) {
   RunInBackground(exchange, [this, exchange, attempt = std::move(attempt), body = std::move(body)]() -> absl::Status {
     const CodeFlow flow(*api_.gate.verifier(), attempt, stop_.get_token());
-    ASSIGN_OR_RETURN(const OidcIdentity identity, flow.Finish(body));
-    exchange->Post([this, exchange, issuer = attempt.issuer, identity] { Admit(exchange, issuer, identity); });
+    ASSIGN_OR_RETURN(const SignedInUser user, flow.Finish(body));
+    exchange->Post([this, exchange, issuer = attempt.issuer, user] { Admit(exchange, issuer, user); });
     return absl::OkStatus();
   });
 }
 
-void ProviderSignIn::Admit(const std::shared_ptr<Exchange>& exchange, const Issuer& issuer,
-                           OidcIdentity identity) const {
+void ProviderSignIn::Admit(const std::shared_ptr<Exchange>& exchange, const Issuer& issuer, SignedInUser user) const {
   // An ID token often expires within minutes. It only has to be valid at sign-in.
-  identity.expiry = WallNow() + issuer.sign_in->session_lifetime;
+  user.identity.expiry = WallNow() + issuer.sign_in->session_lifetime;
   Caller caller = callers_.Identify(exchange->request);
-  caller.credentials = SessionCredentials(std::move(identity));
+  caller.credentials = SessionCredentials(user.identity);
   api_.gate.Refresh();  // the user's rule may have been added a moment ago
-  const absl::Status allowed = CheckHasRule(*api_.gate.policy(), issuer, *caller.credentials.identity);
-  if (allowed.ok()) return sign_in_.StartSession(exchange, caller, SignInMethod::kCodeFlow);
-  api_.gate.CountRefusal(caller, "SignIn", allowed);
-  AnswerError(*exchange, allowed);
+  const absl::Status allowed = CheckHasRule(*api_.gate.policy(), issuer, user);
+  if (!allowed.ok()) {
+    api_.gate.CountRefusal(caller, "SignIn", allowed);
+    return AnswerError(*exchange, allowed);
+  }
+  if (!user.groups_problem.empty()) {
+    LogFor("access").warn("signing in without groups principal=\"{}\" reason=\"{}\"", user.identity.Principal(),
+                          user.groups_problem);
+  }
+  sign_in_.StartSession(exchange, caller, SignInMethod::kCodeFlow);
 }
 
 void ProviderSignIn::RunInBackground(const std::shared_ptr<Exchange>& exchange, std::function<absl::Status()> work) {

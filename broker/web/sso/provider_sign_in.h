@@ -21,6 +21,7 @@ inline constexpr std::string_view kRedirectPath = "oidc/callback/";
 inline constexpr std::string_view kFinishPath = "oidc-finish";
 
 struct Attempt;
+struct SignedInUser;
 
 // Passes a provider's response on to the dashboard. This changes nothing, so any site may send the browser here.
 void RedirectToDashboard(std::string_view issuer, Exchange& exchange);
@@ -45,7 +46,7 @@ class ProviderSignIn {
   absl::StatusOr<Attempt> ReadAttempt(const HttpRequest& request, const nlohmann::json& body) const;
   void Start(const std::shared_ptr<Exchange>& exchange, Attempt attempt, bool reauthenticate);
   void Finish(const std::shared_ptr<Exchange>& exchange, Attempt attempt, nlohmann::json body);
-  void Admit(const std::shared_ptr<Exchange>& exchange, const Issuer& issuer, OidcIdentity identity) const;
+  void Admit(const std::shared_ptr<Exchange>& exchange, const Issuer& issuer, SignedInUser user) const;
   void RunInBackground(const std::shared_ptr<Exchange>& exchange, std::function<absl::Status()> work);
   void Fail(Exchange& exchange, const absl::Status& status);
 

@@ -57,6 +57,30 @@ class Tokens(OidcCase):
         for text in (b"[]", b"{", b'{"a":"\xff"}', b'{"a":1e999}', b'{"a":' + b"[" * 4000 + b"]" * 4000 + b"}"):
             self.rejects(f"{header}.{base64url(text)}.{signature}", "well-formed")
 
+    def test_the_depth_of_json_is_limited_but_not_its_width(self):
+        # A parser that is quadratic in the number of objects needs many minutes for this document.
+        self.issuer.discovery["padding"] = [{}] * 260_000
+        self.start()
+        nested = json.loads("[" * 31 + "0" + "]" * 31)
+        self.assertEqual(self.who(self.issuer.token(nested=nested, text="[{" * 99)), "oidc:corp:ann")
+        self.rejects(self.issuer.token(nested=[nested]), "well-formed")
+
+    def test_the_client_of_a_cognito_service_is_its_audience(self):
+        self.start(audiences=["4lq7"], sign_in={"client_id": "dashboard"})
+        service = {"aud": None, "token_use": "access", "client_id": "4lq7", "sub": "4lq7"}
+        self.assertEqual(self.who(self.issuer.token(**service)), "oidc:corp:4lq7")
+        for change in (
+            {"client_id": "other", "sub": "other"},
+            {"client_id": "dashboard", "sub": "dashboard"},
+            {"sub": "ann"},
+            {"aud": "another-api"},
+            {"aud": []},
+            {"token_use": "id"},
+            {"token_use": None},
+        ):
+            with self.subTest(change):
+                self.rejects(self.issuer.token(**service | change), "is not accepted")
+
     def test_only_a_suitable_key_of_the_same_issuer_verifies(self):
         unsuitable = [Key("RS256", bits=1024), Key(use="enc"), Key("PS256", alg="RS256"), Key(x="A=" + "A" * 41)]
         self.issuer.keys[:0] = unsuitable
@@ -104,6 +128,14 @@ class Principals(OidcCase):
         self.configure(self.issuer.entry(), rules=[])
         until(lambda: not self.b.grpc("GetCaller", token=token).get("rules"))
         self.refused("permission_denied", self.b.enqueue, token=token)
+
+    def test_a_group_overage_is_named_if_no_rule_applies(self):
+        self.start()
+        overage = {"_claim_names": {"groups": "src1"}}
+        self.rejects(self.issuer.token(sub="bob", **overage), "overage claim", "permission_denied")
+        self.assertEqual(self.who(self.issuer.token(sub="ann", **overage)), "oidc:corp:ann")
+        self.configure(self.issuer.entry(groups_claim="roles"))
+        self.assertEqual(self.who(self.issuer.token(sub="bob", **overage)), "oidc:corp:bob")
 
     def test_a_task_belongs_to_the_user_and_not_to_the_token_or_group(self):
         self.start()

@@ -5,7 +5,17 @@ import { writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { until } from '../support/broker';
 import { checkView, startBroker } from '../support/browser';
-import { clientSecret, cookieOf, logIn, seeError, seeUser, signOut, startWithProvider } from '../support/provider';
+import {
+  addRule,
+  clientSecret,
+  cookieOf,
+  logIn,
+  seeError,
+  seeUser,
+  signOut,
+  startWithProvider,
+  statusWith,
+} from '../support/provider';
 
 test('an outage, a denial and a wrong client secret are explained, and tokens still work', async (t) => {
   const { provider, broker, secretFile } = await startWithProvider(t);
@@ -79,6 +89,7 @@ test('invalid ID tokens and user information are rejected', async (t) => {
     ['/me', () => ({ email_verified: false }), /email_verified/],
     ['/me', () => ({ email: undefined }), /user_claim/],
     ['/me', () => ({ groups: undefined }), /no groups in the claim 'groups'/],
+    ['/me', () => ({ groups: undefined, _claim_names: { groups: 'src1' } }), /overage claim.*app roles/],
     ['/token', () => ({ id_token: earlier }), /nonce/],
     ['/token', (body) => ({ id_token: String(body.id_token).replace(/[^.]+$/, part(earlier, 2)!) }), /signature/],
     ['/token', (body) => ({ id_token: `${unsigned}.${part(body.id_token, 1)}.` }), /algorithm|malformed/],
@@ -93,6 +104,40 @@ test('invalid ID tokens and user information are rejected', async (t) => {
     await logIn(tab, 'ann');
     assert.match(await tab.page.getByRole('alert').innerText(), error);
     assert.equal(await cookieOf(tab), '');
+  }
+});
+
+test('a failed UserInfo request costs only the groups, and never hides an unverified address', async (t) => {
+  const { provider, broker } = await startWithProvider(t, [], { conformIdTokenClaims: false });
+  const tab = await provider.openTab(t, broker.url);
+  provider.users.ann = provider.users.bob = {};
+  provider.users.eve = { email_verified: undefined };
+  provider.users.zoe = { email_verified: false };
+  addRule(
+    broker,
+    ['ann', 'eve', 'zoe'].map((user) => `oidc:corp:${user}@example.com`),
+    'read',
+  );
+  const outage = Object.assign(new Error('down'), { status: 503, expose: true });
+  const failures: [typeof provider.onResponse, string][] = [
+    [(path, body) => path === '/token' && (body.access_token = 'unknown'), 'UserInfo endpoint.*HTTP 401'],
+    [(path) => path === '/me' && Promise.reject(outage), 'cannot reach Acme.*HTTP 503'],
+  ];
+  for (const [failure, cause] of failures) {
+    provider.onResponse = failure;
+    for (const [user, problem] of [
+      ['bob', "No access rule.*lacks the claim 'groups'"],
+      ['eve', "lacks the claim 'email_verified'"],
+      ['zoe', 'has not verified this email address'],
+    ] as const) {
+      await logIn(tab, user);
+      assert.match(await tab.page.getByRole('alert').innerText(), new RegExp(`${problem}.*${cause}`));
+      assert.equal(await cookieOf(tab), '');
+    }
+    await logIn(tab, 'ann');
+    await seeUser(tab, 'ann');
+    assert.equal(await statusWith(await cookieOf(tab), broker.url), 200);
+    await signOut(tab);
   }
 });
 
