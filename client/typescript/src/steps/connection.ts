@@ -2,7 +2,8 @@
 import { PenstockError } from '../errors';
 import { Calls, isRefusedForNow } from '../rpc/calls';
 import { Channel } from '../rpc/channel';
-import { TokenError, type Token } from '../rpc/token';
+import type { Token } from '../rpc/token';
+import { TokenError } from '../rpc/token_function';
 import type { Method } from '../wire';
 import type { Logger } from '../worker/logger';
 import type { StepRequest } from '../worker/protocol';
