@@ -161,6 +161,74 @@
     - {answer: wait, ok: {state: completed, attempt: 1}}
     - {do: enqueue, task: {type: other}}
 
+- rule: 'defaults: the JWT of a token function is reused while its provider is down'
+  broker: {sessions.grace: 25s}
+  access: {}
+  given:
+    - jwt: issue
+    - token_file: $lasting_jwt
+    - {do: work, token_function: $token_file}
+    - {do: open, token_function: $token_file}
+    - *enqueue
+    - *run
+  when:
+    - token_file: ''
+    - freeze: 1.1
+    - broker: stop
+    - broker: start
+    - *done
+  then:
+    - {do: wait, task_id: $task, ok: {state: completed, attempt: 1}}
+    - {do: enqueue, task: {type: other}}
+    - not_logged: token function
+
+- rule: 'defaults: a token function replaces a rejected token without failing a call'
+  broker: {sessions.grace: 25s}
+  access:
+    rules: &ann [{who: [ann], queues: [$queue], rights: [all]}]
+    tokens: {old: {who: ann}, new: {who: ann}}
+  given:
+    - token_file: $old
+    - {do: work, token_function: $token_file}
+    - {do: open, token_function: $token_file}
+    - {do: open, client: reader, token_function: $token_file}
+    - {do: open, client: watcher, token_function: $token_file}
+    - *enqueue
+    - *run
+    - {do: get, client: reader, task_id: $task}
+    - {do: get, client: watcher, task_id: $task}
+  when:
+    - token_file: $new
+    - freeze: 1.1
+    - access: {rules: *ann, tokens: {new: {who: ann}}}
+    - {do: get, client: reader, task_id: $task}
+    - {do: watch, client: watcher, task_id: $task}
+    - {do: enqueue, task: {type: other}}
+    - *done
+  then:
+    - {event: watched, until: {task: {state: completed, attempt: 1}}}
+
+- rule: 'defaults: a busy worker calls its token function before the expiry, which logs no warning'
+  slow: true
+  broker: {sessions.grace: 25s}
+  access: {}
+  given:
+    - jwt: issue
+    - {do: work, token_function: $token_file}
+    - {do: open, token: $lasting_jwt}
+    - *enqueue
+    - *run
+  when:
+    - token_file: ''
+    - logged: token function.*retrying in the background
+    - token_file: $lasting_jwt
+    - jwt: expire
+    - *done
+  then:
+    - {do: wait, task_id: $task, ok: {state: completed, attempt: 1}}
+    - {none: {event: cancelled}}
+    - not_logged: token has expired|stopping or restarting|eyJ
+
 - rule: 'defaults: an unknown enum name fails the attempt before the handler runs'
   given:
     - {do: work, types: [{type: work, takes: TaskFilter}]}

@@ -24,6 +24,7 @@ STEPS = {
     "token_file",
     "jwt",
     "logged",
+    "not_logged",
     "cluster",
     "producer",
     "driver",

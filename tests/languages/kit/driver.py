@@ -33,6 +33,7 @@ class Driver:
         self._answers: dict[int, Json] = {}
         self._events: list[Json] = []
         self._log: list[str] = []
+        self._awaited = 0  # the lines that await_log has passed
         self._on_run: Callable[[Json], Json | None] | None = None
         self._open_runs: set[int] = set()
         self._old = {"of": 0, "run": 0}  # numbers of requests and runs up to which events are of earlier cases
@@ -117,11 +118,18 @@ class Driver:
             return [event for event in self._events if wanted(event)]
 
     def await_log(self, pattern: str) -> None:
-        """Waits for a matching line on standard error, and discards the lines so far."""
+        """Waits for a matching line on standard error, and passes the lines so far."""
         with self._changed:
-            if not self._changed.wait_for(lambda: any(re.search(pattern, line) for line in self._log), LIMIT):
+            if not self._changed.wait_for(
+                lambda: any(re.search(pattern, line) for line in self._log[self._awaited :]), LIMIT
+            ):
                 raise Problem(f"no log line matches {pattern!r} after {LIMIT:.0f} s")
-            self._log.clear()
+            self._awaited = len(self._log)
+
+    def check_not_logged(self, pattern: str) -> None:
+        with self._changed:
+            if lines := [line for line in self._log if re.search(pattern, line)]:
+                raise Problem(f"a log line matches {pattern!r}: {lines[0]}")
 
     def on_run(self, answer: Callable[[Json], Json | None] | None) -> None:
         """`answer` says at once how a handler that begins shall end; None, or no `answer`: somebody else does."""
@@ -138,6 +146,7 @@ class Driver:
         with self._changed:
             self._events.clear()
             self._log.clear()
+            self._awaited = 0
             self._answers.clear()
             self._open_runs.clear()
             self._old = dict(self._last)

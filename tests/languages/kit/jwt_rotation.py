@@ -16,13 +16,18 @@ _CLOSING_DELAY = 2
 
 
 class JwtRotation:
-    def __init__(self, write_token: Callable[[str], None]) -> None:
+    def __init__(self, write_token: Callable[[str], None], *, repeats: bool) -> None:
+        """Without `repeats`, it writes only the first token."""
         self.issuer = Issuer()
         self._write_token = write_token
+        self._repeats = repeats
         self._closed = threading.Event()
         self._rotate()
         self._thread = threading.Thread(target=self._run)
         self._thread.start()
+
+    def token(self, lifetime: float) -> str:
+        return self.issuer.token(groups=[*MANY_GROUPS, "team"], exp=time.time() + lifetime)
 
     def await_expiry(self) -> None:
         """Returns when all tokens that exist now have expired, and their streams are closed."""
@@ -34,8 +39,8 @@ class JwtRotation:
         self.issuer.close()
 
     def _rotate(self) -> None:
-        self._write_token(self.issuer.token(groups=[*MANY_GROUPS, "team"], exp=time.time() + _LIFETIME))
+        self._write_token(self.token(_LIFETIME))
 
     def _run(self) -> None:
-        while not self._closed.wait(0.5):
+        while self._repeats and not self._closed.wait(0.5):
             self._rotate()

@@ -87,6 +87,7 @@ class Player:
             "event": self._event,
             "none": self._none,
             "logged": lambda step: self._driver.await_log(self._names.fill(step["logged"])),
+            "not_logged": lambda step: self._driver.check_not_logged(self._names.fill(step["not_logged"])),
             "broker": self._steer_broker,
             "call": self._call,
             "task": self._task,
@@ -425,17 +426,19 @@ class Player:
         self._files().write_token_file(step["token_file"])
 
     def _jwt(self, step: Json) -> None:
-        if step["jwt"] == "rotate":
+        if step["jwt"] in ("rotate", "issue"):
             from kit.jwt_rotation import JwtRotation  # only this step needs python3-jwt
 
-            rotation = self._cleanup.enter_context(contextlib.closing(JwtRotation(self._files().write_token_file)))
+            rotation = JwtRotation(self._files().write_token_file, repeats=step["jwt"] == "rotate")
+            self._cleanup.callback(rotation.close)
+            self._names.save("lasting_jwt", rotation.token(3600))
             self._await_jwt_expiry = rotation.await_expiry
             rule = {"who": ["group:corp:team"], "queues": ["$queue"], "rights": ["all"]}
             self._change_access({"access": {"issuers": [rotation.issuer.entry()], "rules": [rule]}})
         elif step["jwt"] == "expire" and self._await_jwt_expiry:
             self._await_jwt_expiry()
         else:
-            raise BadCase("expected `jwt: rotate`, and then `jwt: expire`")
+            raise BadCase("expected `jwt: rotate` or `jwt: issue`, and then `jwt: expire`")
 
     # --- the network ---
 
