@@ -264,6 +264,17 @@ class Recovery(MachinesCase):
         self.assert_survives_without("a")
         self.assert_nothing_lost()
 
+    def test_a_stray_member_is_not_taken_for_etcd(self):
+        self.create()
+        self.assertIn("ETCD_AUTO_COMPACTION_RETENTION=5m", (self.folder / "10.0.0.1/etc/default/etcd").read_text())
+        self.hosts.kill("10.0.0.1", "etcd")
+        shutil.rmtree(self.folder / "10.0.0.1/lib/etcd/penstock")
+        with (self.folder / "10.0.0.1/etc/default/etcd").open("a") as settings:
+            settings.write("ETCD_INITIAL_CLUSTER=a=https://10.0.0.1:2380\n")
+        self.hosts.start("10.0.0.1")
+        until("it is reported", lambda: "different etcd cluster" in self.shell("penstock cluster status").stdout)
+        self.assertIn("/penstock/", self.ok("deploy/cluster etcdctl get --prefix /penstock/ --keys-only"))
+
     def test_two_lost_machines_are_replaced(self):
         self.create()
         task = self.ok("penstock enqueue q t x -o name --timeout 2m")

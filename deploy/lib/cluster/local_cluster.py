@@ -128,6 +128,7 @@ class LocalCluster:
             clients, own = f"http://{self.address(name, ETCD_CLIENTS)}", f"http://{self.address(name, ETCD_PEERS)}"
             return [
                 *(self.setup["etcd"], "--name", name, "--data-dir", str(self.data(name))),
+                *("--auto-compaction-retention", "5m"),
                 *("--listen-client-urls", clients, "--advertise-client-urls", clients),
                 *("--listen-peer-urls", own, "--initial-advertise-peer-urls", own, "--initial-cluster", peers),
             ]

@@ -56,6 +56,8 @@ def etcd_settings(name: str, etcd: dict[str, str], token: str, files: str) -> di
         "INITIAL_CLUSTER_TOKEN": token,
         # A member that was cut off does not depose etcd's leader when it comes back.
         "PRE_VOTE": "true",
+        # With authentication, newer versions do not let the brokers compact.
+        "AUTO_COMPACTION_RETENTION": "5m",
     }
     for side in ("", "PEER_"):
         settings[f"{side}CERT_FILE"] = f"{files}/cluster.pem"

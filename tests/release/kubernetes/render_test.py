@@ -123,6 +123,7 @@ class Traps(unittest.TestCase):
         self.assertNotIn("dependencies", yaml.safe_load((CHART / "Chart.yaml").read_text()))
         [etcd] = pod_templates(self.objects)["StatefulSet/penstock-etcd"]["spec"]["containers"]
         self.assertRegex(etcd["image"], r"^gcr.io/etcd-development/etcd:v3\.\d+\.\d+$")
+        self.assertIn("--auto-compaction-retention=5m", etcd["command"])
         self.assertNotIn("penstock-etcd", str(render("cluster", *OWN_ETCD)))
 
     def test_the_programs_accept_the_rendered_configuration(self) -> None:

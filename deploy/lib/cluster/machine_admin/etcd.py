@@ -111,8 +111,11 @@ class Etcd:
             return f"cannot connect to {self._addresses[name]}:{ETCD_CLIENTS}"
         try:
             self._call(name, "get", "health")
+            members = json.loads(self._call(name, "member", "list", "-w", "json"))["members"]
         except ClusterError as error:
             return str(error)
+        if 2 * len(members) < len(self._addresses):
+            return "it belongs to another etcd cluster; stop it"
         return ""
 
     def _call(self, name: str, *arguments: str) -> str:

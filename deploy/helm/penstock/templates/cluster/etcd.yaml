@@ -66,6 +66,7 @@ spec:
             - --initial-cluster={{ join "," $members }}
             - --initial-cluster-token={{ $domain }}
             - --pre-vote
+            - --auto-compaction-retention=5m
             {{- if $secret }}
             {{- range list "" "peer-" }}
             - --{{ . }}cert-file=/etc/etcd/tls.crt
