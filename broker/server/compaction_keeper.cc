@@ -51,12 +51,10 @@ void ApplyRequest(const records::CompactionRecord& request, bool sweep_lacks_spa
   }
 }
 
-// A follower that has just reopened its store also waits, but only for a moment.
+// The leader shows this role only for a follower that reports a problem.
 bool HasStoppedReplicating(const v1::Cluster& cluster, const std::string& name) {
-  constexpr int kGraceSeconds = 5;
   const auto broker = std::ranges::find(cluster.brokers(), name, &v1::ClusterBroker::name);
-  return broker != cluster.brokers().end() && broker->role() == v1::ClusterBroker::ROLE_WAITS &&
-         broker->behind().seconds() >= kGraceSeconds;
+  return broker != cluster.brokers().end() && broker->role() == v1::ClusterBroker::ROLE_WAITS;
 }
 
 }  // namespace
@@ -130,7 +128,8 @@ absl::Status CompactionKeeper::AddReplicas(const records::CompactionRecord& requ
     ReplicaCompaction& replica = *out->add_replicas();
     const bool understood = peer.report && replica.ParseFromString(*peer.report);
     replica.set_broker(peer.broker);
-    const bool is_idle = replica.detail().empty();
+    // A follower's first reports after reopening its store are empty, and may still name a problem.
+    const bool is_idle = peer.report != "" && replica.detail().empty();
     ApplyRequest(request, sweep_lacks_space_, &replica);
     if (request.id() == 0 || replica.state() == ReplicaCompaction::STATE_DONE) continue;
     if (!peer.connected) {
