@@ -38,6 +38,7 @@ NOT_TYPED = {
     "api.md": {"sudo apt install": "needs root; deploy/test installs these packages"},
     "cluster-machines.md": {("deploy/", "export ", "penstock "): "needs several machines; cluster_machines does it"},
     "kubernetes.md": {("kubectl ", "helm ", "umask ", "openssl "): "needs Kubernetes; helm_install does it"},
+    "keycloak.md": {("kcadm.sh ", "export ", "python "): "needs Keycloak; oidc_keycloak does it"},
     "docker.md": {("cd ", "docker ", "task=$(docker "): "needs Docker; artifacts_image and monitoring_compose run the image with runc"},
     "backups.md": {"sudo ": "needs root and systemd"},
     "disaster-recovery.md": {("sudo ", "penstock "): "needs S3; cluster_offsite_s3 does it"},

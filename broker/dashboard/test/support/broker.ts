@@ -51,7 +51,7 @@ export class Broker {
   /** With the option --http.address. */
   metricsUrl = '';
   process!: ChildProcess;
-  private endpoint = '';
+  endpoint = '';
   private output = '';
   private sqsPort: string | undefined;
   rootToken = '';
