@@ -11,7 +11,6 @@
 
 #include "broker/api/fields.h"
 #include "broker/backup/complete_backup.h"
-#include "broker/backup/retention.h"
 #include "broker/cluster/addresses.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/storage/applied.h"
@@ -95,8 +94,10 @@ BackupKeeper::BackupKeeper(const BrokerOptions& options, const DataDir& data, ui
       in_cluster_(options.cluster.on()),
       partitions_(in_cluster_ ? options.cluster.placement().partitions() : 1),
       broker_(in_cluster_ ? BrokerName(options.cluster) : ""),
+      numbers_begin_(options.core.numbers_begin),
       on_corruption_(std::move(on_corruption)),
       is_corrupt_(std::move(is_corrupt)),
+      live_{data.path(), in_cluster_, numbers_begin_, {}, {}},
       thread_([this] { Run(); }) {}
 
 void BackupKeeper::Interrupt() {
@@ -147,10 +148,9 @@ void BackupKeeper::Post(Job job) {
 }
 
 void BackupKeeper::Run() {
-  Inspect();
+  if (in_cluster_) Inspect();
   while (true) {
-    // In a cluster, ClusterBackups calls Inspect. A corrupt backup may be removed without the broker.
-    if (!in_cluster_) figures().corrupt.empty() ? UpdateFreshness() : Inspect();
+    if (!in_cluster_) Inspect();  // otherwise, ClusterBackups repeats it
     Job job;
     absl::Status refused;
     {
@@ -190,7 +190,7 @@ absl::Status BackupKeeper::CheckFolder() {
     path = (std::filesystem::absolute(path) / "").parent_path().parent_path();  // whether a slash is at its end or not
   }
   RETURN_IF_ERROR(CheckWritable(path));
-  // Only in a cluster is this repeated, and may a broker never try a backup before it has to.
+  // Only in a cluster may a broker never try a backup before it has to.
   if (!in_cluster_) return absl::OkStatus();
   ASSIGN_OR_RETURN(const DiskSpace space, GetDiskSpace(path));
   if (space.free == 0 && space.total != 0)
@@ -219,13 +219,13 @@ BackupKeeper::Inspected BackupKeeper::InspectFolder(const std::string& folder) {
   if (std::string version = BackupRepository::CatalogVersion(path); version != inspected.version) {
     const absl::StatusOr<BackupCatalog> catalog = BackupRepository::ReadCatalog(path);
     if (!catalog.ok()) return {};  // a list reports the error
-    inspected = {std::move(version), std::nullopt, {}};
+    inspected = {std::move(version), {}, {}};
     for (const uint32_t id : catalog->damaged) inspected.corrupt.push_back({folder, id, 0, broker_});
     for (const BackupSummary& backup : catalog->backups) {
       if (BackupRepository::IsMarkedCorrupt(path, backup.id)) {
         inspected.corrupt.push_back({folder, backup.id, absl::ToUnixSeconds(backup.create_time), broker_});
       } else {
-        inspected.newest = backup;
+        inspected.intact.push_back(backup);
       }
     }
   }
@@ -244,14 +244,51 @@ std::vector<std::string> BackupKeeper::Folders() const {
   return folders;
 }
 
-void BackupKeeper::UpdateFreshness() {
-  if (partition_ != 0) return;
-  backup::Freshness freshness = backup::ReadFreshness(options_.dir, options_.offsite_max_age);
+absl::StatusOr<BackupHistory> BackupKeeper::TrackHistory(const std::string& folder, const Inspected& found) {
+  if (found.version.empty()) return BackupHistory();
+  RETURN_IF_ERROR(live_.RecordForks(PathOf(folder), found.intact));
+  ASSIGN_OR_RETURN(std::vector<HistoryFork> forks, ReadForks(PathOf(folder)));
+  return BackupHistory(std::move(forks), live_.commit.epoch);
+}
+
+absl::Status BackupKeeper::UpdateFreshness(const BackupHistory& history) {
+  if (partition_ != 0) return absl::OkStatus();
+  std::map<std::string, backup::Standing> worst;  // of the parts
+  for (const Replica& replica : replicas()) {
+    BackupKeeper& keeper = *replica.keeper;
+    MutexLock lock(keeper.mu_);
+    if (!keeper.standings_) return absl::OkStatus();
+    for (const auto& [name, standing] : *keeper.standings_) worst[name] = std::max(worst[name], standing);
+  }
   // Another installation's backups protect nothing.
-  if (freshness.complete != 0 && !CheckOwner(kDefaultFolder).ok()) freshness.complete = freshness.offsite = 0;
+  const bool is_own = CheckOwner(kDefaultFolder).ok();
+  backup::Freshness freshness =
+      backup::ReadFreshness(options_.dir, options_.offsite_max_age, [&, &live = live_](const std::string& name) {
+        if (!is_own) return backup::Standing::kSuperseded;
+        // A backup may be gone while its off-site copy remains.
+        return std::max(worst[name], live.StandingOf(backup::CommitInName(name), history));
+      });
+  if (!is_own) freshness.offsite = 0;
+  const absl::Status marked =
+      freshness.abandoned ? backup::MarkAbandoned(options_.dir, freshness.abandoned_name) : absl::OkStatus();
   MutexLock lock(mu_);
-  figures_.freshness = freshness;
+  figures_.freshness = std::move(freshness);
   freshness_known_ = true;
+  return marked;
+}
+
+void BackupKeeper::SetClusterRotation(ClusterRotation rotation) {
+  MutexLock lock(mu_);
+  cluster_rotation_ = std::move(rotation);
+}
+
+void BackupKeeper::SetEpochStarts(std::vector<HistoryFork> starts) {
+  MutexLock inspecting(inspect_mu_);
+  live_.epoch_starts = std::move(starts);
+}
+
+bool BackupKeeper::HasRecovered(uint64_t earlier_epoch, uint64_t epoch) const {
+  return backup::HasRecovered(earlier_epoch, epoch, numbers_begin_);
 }
 
 absl::StatusOr<Applied> BackupKeeper::LastCommit() {
@@ -263,14 +300,39 @@ absl::StatusOr<Applied> BackupKeeper::LastCommit() {
 void BackupKeeper::Inspect() {
   MutexLock inspecting(inspect_mu_);
   const absl::Status usable = CheckFolder();
+  bool knows_store = false;
+  {
+    MutexLock lock(lineage_mu_);
+    knows_store = store_was_set_;
+  }
+  live_.commit = LastCommit().value_or(live_.commit);
   BackupSummary newest;
   newest.create_time = absl::InfinitePast();
-  UpdateFreshness();
   std::vector<CorruptBackup> corrupt;
+  std::map<std::string, backup::Standing> standings;
+  BackupHistory default_history;
+  absl::Status tracked;
   for (const std::string& folder : Folders()) {
     const Inspected found = InspectFolder(folder);
-    if (found.newest && found.newest->create_time > newest.create_time) newest = *found.newest;
+    const absl::StatusOr<BackupHistory> read = TrackHistory(folder, found);
+    tracked.Update(read.status());
+    const BackupHistory history = read.value_or(BackupHistory());
+    if (folder == kDefaultFolder) default_history = history;
+    for (const BackupSummary& backup : found.intact) {
+      const backup::Standing standing = live_.StandingOf(backup.note.applied, history);
+      if (folder == kDefaultFolder) standings[backup.note.name] = standing;
+      if (standing != backup::Standing::kAbandoned && backup.create_time >= newest.create_time) newest = backup;
+    }
     corrupt.insert(corrupt.end(), found.corrupt.begin(), found.corrupt.end());
+  }
+  if (knows_store) {
+    MutexLock lock(mu_);
+    standings_ = std::move(standings);
+    epoch_ = live_.commit.epoch;
+  }
+  tracked.Update(UpdateFreshness(default_history));
+  if (std::exchange(tracked_, tracked) != tracked && !tracked.ok()) {
+    LogFor("backup").error("cannot record the history of backups error=\"{}\"", ToStd(tracked.message()));
   }
   const std::string obstacle = usable.ok() ? "" : fmt::format("cannot create backups: {}", ToStd(usable.message()));
   if (!usable.ok() && obstacle != figures().obstacle) {
@@ -290,6 +352,14 @@ absl::StatusOr<v1::ListBackupsResponse> BackupKeeper::ReadCatalog(const std::str
   const std::string path = PathOf(folder);
   ASSIGN_OR_RETURN(const BackupCatalog catalog, BackupRepository::ReadCatalog(path));
   return ToProto(catalog, path);
+}
+
+absl::StatusOr<std::map<uint32_t, backup::Worth>> BackupKeeper::ReadWorths(const std::string& folder) {
+  ASSIGN_OR_RETURN(const BackupCatalog catalog, BackupRepository::ReadCatalog(PathOf(folder)));
+  ASSIGN_OR_RETURN(const auto worths, backup::ClassifyParts(FirstPathOf(folder), partition_, catalog.backups));
+  std::map<uint32_t, backup::Worth> by_id;
+  for (size_t i = 0; i < worths.size(); ++i) by_id[catalog.backups[i].id] = worths[i];
+  return by_id;
 }
 
 absl::StatusOr<v1::ListBackupsResponse> BackupKeeper::ReadAllCatalogs() {
@@ -333,19 +403,32 @@ void BackupKeeper::CreateComplete(std::string folder, std::string label, uint32_
 }
 
 void BackupKeeper::CreateIfDue(const backup::Freshness& freshness) {
-  if (options_.every == absl::ZeroDuration() || WallNow() < absl::FromUnixSeconds(freshness.complete) + options_.every)
-    return;
+  const bool has_schedule = options_.every != absl::ZeroDuration();
+  if (freshness.complete != 0 && WallNow() < absl::FromUnixSeconds(freshness.complete) + options_.every) return;
   const absl::Duration start = ElapsedNow();
+  uint64_t epoch = 0;
+  uint32_t keep = options_.keep;
   {
     MutexLock lock(mu_);
-    if (!freshness_known_ || start < next_scheduled_ || figures_.running) return;
-    next_scheduled_ = absl::InfiniteDuration();
+    if (!freshness_known_ || figures_.running) return;
+    epoch = epoch_;
+    const bool is_first = backed_up_epoch_ != epoch;
+    // Only once per epoch for an abandoned backup: an original and its restored copy would never stop replacing each
+    // other's.
+    const bool is_urgent = freshness.complete == 0 && (freshness.abandoned ? is_first : has_schedule);
+    if (is_urgent ? start < next_urgent_ : !has_schedule || start < next_scheduled_) return;
+    // The operator may still need the older backups to correct a recovery.
+    if (is_urgent && is_first) keep = 0;
+    next_scheduled_ = next_urgent_ = absl::InfiniteDuration();
   }
+  const absl::Duration retry = has_schedule ? std::min(options_.every, kScheduleRetry) : kScheduleRetry;
   CreateComplete(
-      "", "scheduled", options_.keep, [](uint64_t, bool) {},
-      [this, start](const auto& made) {
+      "", has_schedule ? "scheduled" : "after recovery", keep, [](uint64_t, bool) {},
+      [this, start, epoch, retry](const auto& made) {
         MutexLock lock(mu_);
-        next_scheduled_ = made.ok() ? start + options_.every : ElapsedNow() + std::min(options_.every, kScheduleRetry);
+        if (made.ok()) backed_up_epoch_ = epoch;
+        next_scheduled_ = made.ok() ? start + options_.every : ElapsedNow() + retry;
+        next_urgent_ = ElapsedNow() + (made.ok() ? kFreshnessInterval : retry);
       });
 }
 
@@ -359,7 +442,10 @@ void BackupKeeper::RecordSuccess(const v1::Backup& backup, absl::Duration took) 
 }
 
 void BackupKeeper::StartBackup(Request request, bool complete, Done<v1::CreateBackupResponse> done) {
-  Answer<v1::CreateBackupResponse>(std::move(done), [this, request = std::move(request), complete] {
+  const auto finish = [this, request, done = std::move(done)](const absl::StatusOr<v1::CreateBackupResponse>& made) {
+    made.ok() && in_cluster_&& request.keep > 0 ? RotateCluster(request, *made, 0, done) : done(made);
+  };
+  Answer<v1::CreateBackupResponse>(finish, [this, request = std::move(request), complete] {
     const absl::Duration start = ElapsedNow();
     {
       MutexLock lock(mu_);
@@ -391,17 +477,41 @@ void BackupKeeper::StartBackup(Request request, bool complete, Done<v1::CreateBa
   });
 }
 
+void BackupKeeper::RotateCluster(const Request& request, const v1::CreateBackupResponse& made, int part,
+                                 const Done<v1::CreateBackupResponse>& done) {
+  if (part == std::max(made.parts_size(), 1)) return done(made);
+  BackupKeeper& keeper = *replicas()[static_cast<size_t>(part)].keeper;
+  ClusterRotation rotate;
+  {
+    MutexLock lock(keeper.mu_);
+    rotate = keeper.cluster_rotation_;
+  }
+  const auto proceed = [this, request, made, part, done](const absl::StatusOr<uint64_t>& deleted) {
+    if (!deleted.ok()) {
+      // The new backup exists, and the next rotation catches up.
+      LogFor("backup").warn("cannot rotate the cluster's backups error=\"{}\"", ToStd(deleted.status().message()));
+      return done(made);
+    }
+    v1::CreateBackupResponse counted = made;
+    if (part == 0) counted.set_deleted(made.deleted() + *deleted);
+    RotateCluster(request, counted, part + 1, done);
+  };
+  rotate(request, part == 0 ? made.backup() : made.parts(part), proceed);
+}
+
 void BackupKeeper::SetStore(Store* store) {
   {
     MutexLock lock(lineage_mu_);
     lineage_source_ = store;
     commit_source_ = store;
+    store_was_set_ = true;
   }
   MutexLock lock(mu_);
   store_ = nullptr;
   if (current_ != nullptr) current_->Stop();
   while (copying_) changed_.Wait(mu_);
   store_ = store;
+  changed_.SignalAll();  // for an inspection
 }
 
 absl::StatusOr<BackupSummary> BackupKeeper::Copy(Store& store, const Request& request, BackupRepository& repository) {
@@ -461,6 +571,8 @@ absl::StatusOr<v1::Backup> BackupKeeper::CreatePart(const Request& request, Back
 }
 
 absl::StatusOr<uint64_t> BackupKeeper::Rotate(const Request& request, BackupRepository& repository) {
+  // The new backup belongs to the latest history, even if the operator has returned to data from before a restore.
+  RETURN_IF_ERROR(DropForksAfter(repository.path(), repository.List().back().note.applied.epoch));
   // The logs up to the backup, then what is not needed any more: so a failure in between leaves too much, not too
   // little.
   if (options_.keep_logs > absl::ZeroDuration()) {
@@ -471,14 +583,8 @@ absl::StatusOr<uint64_t> BackupKeeper::Rotate(const Request& request, BackupRepo
   if (request.keep > 0 && !is_corrupt_()) {
     ASSIGN_OR_RETURN(deleted, backup::PruneParts(FirstPathOf(request.folder), partition_, repository, request.keep));
   }
-  RETURN_IF_ERROR(KeepLogs(repository));
+  RETURN_IF_ERROR(backup::PruneLogs(repository));
   return deleted;
-}
-
-absl::Status BackupKeeper::KeepLogs(BackupRepository& repository) {
-  uint64_t oldest = UINT64_MAX;
-  for (const BackupSummary& backup : repository.List()) oldest = std::min(oldest, backup.note.applied.sequence);
-  return DropLogs(repository.log_path(), oldest);
 }
 
 void BackupKeeper::List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) {
@@ -514,7 +620,7 @@ void BackupKeeper::Delete(const v1::DeleteBackupRequest& request, Done<v1::Backu
         v1::Backup deleted = found.ok() ? ToProto(*found, repository->path()) : DamagedBackup(id, repository->path());
         RETURN_IF_ERROR(backup::DeletePart(FirstPathOf(folder), partition_, *repository, id));
         Inspect();
-        RETURN_IF_ERROR(KeepLogs(*repository));
+        RETURN_IF_ERROR(backup::PruneLogs(*repository));
         LogFor("backup").info("backup deleted id={} path={}", id, repository->path());
         return deleted;
       });

@@ -15,6 +15,8 @@
 #include "absl/time/time.h"
 #include "broker/api/admin/backup_door.h"
 #include "broker/backup/freshness.h"
+#include "broker/backup/retention.h"
+#include "broker/backup/standing.h"
 #include "broker/options/options.h"
 #include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/data_dir.h"
@@ -66,6 +68,8 @@ class BackupKeeper final : public BackupDoor {
     BackupKeeper* keeper = nullptr;
     std::function<absl::StatusOr<Applied>()> leader_commit;  // blocks
   };
+  // Applies the request's `keep` to one partition's backups on all brokers, and passes on how many it deleted.
+  using ClusterRotation = std::function<void(const Request&, const v1::Backup& created, Done<uint64_t>)>;
 
   // Starts the thread. No backup is made before SetStore. `data` outlives it. `on_corruption` is called when a new
   // backup turns out to be corrupt, which the store may be too. While `is_corrupt`, no backup is made or rotated out.
@@ -82,15 +86,22 @@ class BackupKeeper final : public BackupDoor {
   void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) override;
 
   // These read backup.dir on the caller's thread, also while a backup is running.
-  // Updates the obstacle, the newest backup and the corrupt backups in the figures.
+  // Updates the figures other than the counters, and records the forks of the history in the backup sets.
   void Inspect();
   absl::StatusOr<v1::ListBackupsResponse> ReadCatalog(const std::string& folder);
   absl::StatusOr<v1::ListBackupsResponse> ReadAllCatalogs();
+  absl::StatusOr<std::map<uint32_t, backup::Worth>> ReadWorths(const std::string& folder);  // by id
   absl::StatusOr<Applied> LastCommit();
+
+  // For ClusterBackups.
+  void SetClusterRotation(ClusterRotation rotation);
+  void SetEpochStarts(std::vector<HistoryFork> starts);
+  bool HasRecovered(uint64_t earlier_epoch, uint64_t epoch) const;
 
   // For partition 0: adds the next partition to complete backups. Stop also stops its keeper.
   void AddReplica(Replica replica);
-  // For the leader of partition 0: starts a backup if backup.every calls for one. `freshness` covers all brokers.
+  // For the leader of partition 0: starts a backup if backup.every calls for one, or to replace an abandoned one.
+  // `freshness` covers all brokers.
   void CreateIfDue(const backup::Freshness& freshness);
 
   BackupFigures figures() const;
@@ -109,8 +120,8 @@ class BackupKeeper final : public BackupDoor {
   using Job = std::function<void(const absl::Status& refused)>;
 
   struct Inspected {
-    std::string version;                  // BackupRepository::CatalogVersion
-    std::optional<BackupSummary> newest;  // that is not corrupt
+    std::string version;  // BackupRepository::CatalogVersion
+    std::vector<BackupSummary> intact;
     std::vector<CorruptBackup> corrupt;
   };
 
@@ -127,7 +138,11 @@ class BackupKeeper final : public BackupDoor {
   bool stopping() const;
   std::vector<Replica> replicas() const;
   std::vector<std::string> Folders() const;
-  void UpdateFreshness();
+  // Records the forks in the set, and returns the history of the live data.
+  absl::StatusOr<BackupHistory> TrackHistory(const std::string& folder, const Inspected& found)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(inspect_mu_);
+  // `history` is that of the default set.
+  absl::Status UpdateFreshness(const BackupHistory& history) ABSL_EXCLUSIVE_LOCKS_REQUIRED(inspect_mu_);
   BackupOwner Identity();
   // Whether backups can be written at all, so that this is known before the first one fails some night.
   absl::Status CheckFolder();
@@ -145,7 +160,9 @@ class BackupKeeper final : public BackupDoor {
   absl::StatusOr<v1::Backup> CreatePart(const Request& request, BackupRepository& repository);
   // Copies logs and deletes old backups, whose number it returns.
   absl::StatusOr<uint64_t> Rotate(const Request& request, BackupRepository& repository);
-  absl::Status KeepLogs(BackupRepository& repository);
+  // Rotates the backups on other brokers, for the parts from `part` on, and then calls `done`.
+  void RotateCluster(const Request& request, const v1::CreateBackupResponse& made, int part,
+                     const Done<v1::CreateBackupResponse>& done);
   absl::StatusOr<std::unique_ptr<BackupRepository>> Open(const std::string& folder);
   std::string PathOf(const std::string& folder) const;
   // The same for partition 0, which has the manifests.
@@ -157,6 +174,7 @@ class BackupKeeper final : public BackupDoor {
   const bool in_cluster_;
   const size_t partitions_;
   const std::string broker_;  // empty: standalone
+  const Time numbers_begin_;
   const std::function<void()> on_corruption_;
   const std::function<bool()> is_corrupt_;
 
@@ -164,9 +182,12 @@ class BackupKeeper final : public BackupDoor {
   Mutex inspect_mu_;
   std::map<std::string, Inspected> inspected_ ABSL_GUARDED_BY(inspect_mu_);  // by folder
   absl::Time newest_time_ ABSL_GUARDED_BY(inspect_mu_) = absl::InfinitePast();
+  backup::LiveData live_ ABSL_GUARDED_BY(inspect_mu_);
+  absl::Status tracked_ ABSL_GUARDED_BY(inspect_mu_);  // the last result of recording the history
   Mutex lineage_mu_;
   const Store* lineage_source_ ABSL_GUARDED_BY(lineage_mu_) = nullptr;  // null: closed, or already read
   const Store* commit_source_ ABSL_GUARDED_BY(lineage_mu_) = nullptr;   // null: closed
+  bool store_was_set_ ABSL_GUARDED_BY(lineage_mu_) = false;
   std::string lineage_ ABSL_GUARDED_BY(lineage_mu_);
 
   mutable Mutex mu_;
@@ -179,6 +200,13 @@ class BackupKeeper final : public BackupDoor {
   BackupFigures figures_ ABSL_GUARDED_BY(mu_);
   std::vector<Replica> replicas_ ABSL_GUARDED_BY(mu_) = {{this, nullptr}};
   absl::Duration next_scheduled_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();  // the earliest, by ElapsedNow
+  // The same while no backup counts.
+  absl::Duration next_urgent_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();
+  uint64_t epoch_ ABSL_GUARDED_BY(mu_) = 0;            // of the live data
+  uint64_t backed_up_epoch_ ABSL_GUARDED_BY(mu_) = 0;  // the last in which CreateIfDue succeeded
+  // Of the default set's backups, by name. Absent until the store has been inspected.
+  std::optional<std::map<std::string, backup::Standing>> standings_ ABSL_GUARDED_BY(mu_);
+  ClusterRotation cluster_rotation_ ABSL_GUARDED_BY(mu_);
   bool freshness_known_ ABSL_GUARDED_BY(mu_) = false;
   std::thread thread_;
 };

@@ -9,8 +9,10 @@
 #include "broker/api/admin/backup_calls.h"
 #include "broker/cluster/addresses.h"
 #include "common/clock.h"
+#include "common/logging.h"
 #include "common/status.h"
 #include "common/status_details.h"
+#include "common/text.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::backup {
@@ -20,7 +22,22 @@ constexpr absl::Duration kRefreshInterval = absl::Seconds(2);
 // Half of the CLI's default timeout, so that a list still shows the brokers that respond.
 constexpr absl::Duration kListTimeout = absl::Seconds(5);
 constexpr absl::Duration kStalledAfter = absl::Minutes(1);
+constexpr absl::Duration kRotationTimeout = absl::Minutes(1);  // for deleting one backup
 constexpr size_t kQueuedMax = 64;
+
+// After a restore or a rebuild, an epoch starts before the end of the history that it replaces.
+std::vector<HistoryFork> EpochStartsAsForks(const ClusterRecord& record) {
+  std::vector<HistoryFork> forks;
+  forks.reserve(record.epoch_starts.size());
+  for (const CommitId& start : record.epoch_starts) {
+    forks.push_back({start.epoch, forks.empty() ? start.epoch - 1 : forks.back().epoch, start.sequence - 1});
+  }
+  return forks;
+}
+
+void WarnNotRotated(const absl::Status& status) {
+  LogFor("backup").warn("cannot rotate a broker's backups error=\"{}\"", ToStd(status.message()));
+}
 
 bool IsOfLeader(const ClusterRecord& record, const Listing& listing) {
   const BrokerCard* const leader = record.CardOf(record.leader);
@@ -49,7 +66,9 @@ ClusterBackups::ClusterBackups(const ClusterOptions& options, const DataDir& dat
       is_leader_(std::move(is_leader)),
       client_(options.tls),
       refreshed_(ElapsedNow()),
-      thread_([this] { Run(); }) {}
+      thread_([this] { Run(); }) {
+  if (local_ != nullptr) local_->SetClusterRotation(std::bind_front(&ClusterBackups::Rotate, this));
+}
 
 void ClusterBackups::Stop() {
   {
@@ -97,13 +116,14 @@ void ClusterBackups::Run() {
 }
 
 void ClusterBackups::Refresh(const ClusterRecord& record) {
+  local_->SetEpochStarts(EpochStartsAsForks(record));
   local_->Inspect();
   PeerRequest request;
   request.mutable_newest();
   std::vector<std::string> brokers = BrokersOf(record);
   std::erase(brokers, name_);
   for (const std::string& broker : brokers) {
-    Send(record, broker, request, [this, broker](const absl::StatusOr<PeerResponse>& response) {
+    Send(record, broker, request, [this, broker, epoch = record.epoch](const absl::StatusOr<PeerResponse>& response) {
       // The backups of a broker that is down still exist.
       if (!response.ok()) return;
       MutexLock lock(mu_);
@@ -111,15 +131,16 @@ void ClusterBackups::Refresh(const ClusterRecord& record) {
       corrupt.clear();
       for (const auto& one : response->corrupt())
         corrupt.push_back({one.folder(), one.id(), one.create_seconds(), broker});
-      newest_.erase(broker);
-      if (!response->has_newest()) return;
-      newest_[broker] = {ElapsedNow() - absl::Microseconds(response->newest().age_micros()), response->newest().bytes(),
-                         response->complete_seconds(), response->offsite_seconds()};
+      const absl::Duration age =
+          response->has_newest() ? absl::Microseconds(response->newest().age_micros()) : absl::InfiniteDuration();
+      newest_[broker] = {ElapsedNow() - age,          response->newest().bytes(), response->complete_seconds(),
+                         response->offsite_seconds(), response->abandoned(),      epoch};
     });
   }
   MutexLock lock(mu_);
   const auto has_left = [&](const auto& entry) { return !std::ranges::contains(brokers, entry.first); };
   std::erase_if(newest_, has_left);
+  std::erase_if(newest_, [&](const auto& entry) { return local_->HasRecovered(entry.second.epoch, record.epoch); });
   std::erase_if(corrupt_, has_left);
   refreshed_ = ElapsedNow();
 }
@@ -129,6 +150,7 @@ BackupFigures ClusterBackups::figures() const {
   MutexLock lock(mu_);
   for (const auto& [broker, newest] : newest_) {
     figures.freshness.Merge(newest.complete, newest.offsite);
+    figures.freshness.abandoned |= newest.abandoned;
     if (newest.time <= figures.last_success) continue;
     figures.last_success = newest.time;
     figures.last_bytes = newest.bytes;
@@ -159,7 +181,8 @@ std::vector<std::string> ClusterBackups::BrokersOf(const ClusterRecord& record) 
   return names;
 }
 
-void ClusterBackups::Send(const ClusterRecord& record, const std::string& broker, PeerRequest request, PeerDone done) {
+void ClusterBackups::Send(const ClusterRecord& record, const std::string& broker, PeerRequest request, PeerDone done,
+                          std::optional<absl::Duration> timeout) {
   request.set_cluster(record.cluster);
   request.set_partition(partition_);
   request.set_broker(broker);
@@ -176,8 +199,45 @@ void ClusterBackups::Send(const ClusterRecord& record, const std::string& broker
       current.ok() ? RunLocally(request, named) : named(current.status());
     });
   }
-  const absl::Duration timeout = request.has_verify() || request.has_remove() ? absl::InfiniteDuration() : kListTimeout;
-  client_.Send(card->address, std::move(request), timeout, named);
+  if (!timeout) timeout = request.has_verify() || request.has_remove() ? absl::InfiniteDuration() : kListTimeout;
+  client_.Send(card->address, std::move(request), *timeout, named);
+}
+
+void ClusterBackups::Rotate(const BackupKeeper::Request& request, const v1::Backup& created, Done<uint64_t> done) {
+  Post([this, request, created, done = std::move(done)](const absl::StatusOr<ClusterRecord>& record) {
+    if (!record.ok()) return done(record.status());
+    v1::ListBackupsRequest list;
+    list.set_folder(request.folder);
+    const auto rotate = [this, record, request, created, done](std::vector<Listing> listings) {
+      for (const Listing& listing : listings) {
+        if (!listing.response.ok()) WarnNotRotated(listing.response.status());
+      }
+      // The backups of a shared directory then count as this broker's.
+      std::ranges::stable_partition(listings, [&](const Listing& one) { return one.broker == name_; });
+      const absl::StatusOr<std::vector<v1::Backup>> expired = FindExpired(listings, created, request.keep);
+      expired.ok() ? DeleteEach(*record, request.folder, *expired, 0, done) : done(expired.status());
+    };
+    Gather(*record, list, rotate, /*for_rotation=*/true);
+  });
+}
+
+void ClusterBackups::DeleteEach(const ClusterRecord& record, const std::string& folder, std::vector<v1::Backup> backups,
+                                uint64_t deleted, const Done<uint64_t>& done) {
+  if (backups.empty()) return done(deleted);
+  const std::string broker = backups.front().broker();
+  PeerRequest request;
+  request.mutable_remove()->set_folder(folder);
+  request.mutable_remove()->set_backup_id(backups.front().backup_id());
+  backups.erase(backups.begin());
+  const auto proceed = [=, this](const absl::StatusOr<PeerResponse>& response) {
+    std::vector<v1::Backup> rest = backups;
+    if (!response.ok()) {
+      WarnNotRotated(response.status());
+      std::erase_if(rest, [&](const v1::Backup& backup) { return backup.broker() == broker; });
+    }
+    DeleteEach(record, folder, std::move(rest), deleted + (response.ok() ? 1 : 0), done);
+  };
+  Send(record, broker, std::move(request), proceed, kRotationTimeout);
 }
 
 void ClusterBackups::Serve(const PeerRequest& request, PeerDone done) {
@@ -214,6 +274,12 @@ absl::StatusOr<PeerResponse> ClusterBackups::Read(const PeerRequest& request) co
     ASSIGN_OR_RETURN(*response.mutable_list(), request.list().all_folders()
                                                    ? local_->ReadAllCatalogs()
                                                    : local_->ReadCatalog(request.list().folder()));
+    if (!request.for_rotation()) return response;
+    ASSIGN_OR_RETURN(const auto worths, local_->ReadWorths(request.list().folder()));
+    for (const auto& [id, worth] : worths) {
+      if (worth == Worth::kSpare) response.add_spare_ids(id);
+      if (worth == Worth::kUnfinished) response.add_unfinished_ids(id);
+    }
     return response;
   }
   const BackupFigures own = local_->figures();
@@ -226,9 +292,10 @@ absl::StatusOr<PeerResponse> ClusterBackups::Read(const PeerRequest& request) co
   if (own.last_success != -absl::InfiniteDuration()) {
     response.mutable_newest()->set_age_micros(absl::ToInt64Microseconds(ElapsedNow() - own.last_success));
     response.mutable_newest()->set_bytes(own.last_bytes);
-    response.set_complete_seconds(own.freshness.complete);
-    response.set_offsite_seconds(own.freshness.offsite);
   }
+  response.set_complete_seconds(own.freshness.complete);
+  response.set_offsite_seconds(own.freshness.offsite);
+  response.set_abandoned(own.freshness.abandoned);
   return response;
 }
 
@@ -259,8 +326,10 @@ absl::StatusOr<Applied> ClusterBackups::LeaderCommit() {
   return commit;
 }
 
-void ClusterBackups::Gather(const ClusterRecord& record, const v1::ListBackupsRequest& list, Gathered done) {
+void ClusterBackups::Gather(const ClusterRecord& record, const v1::ListBackupsRequest& list, Gathered done,
+                            bool for_rotation) {
   PeerRequest request;
+  request.set_for_rotation(for_rotation);
   *request.mutable_list() = list;
   const std::string& only = list.broker();
   const std::vector<std::string> brokers = only.empty() ? BrokersOf(record) : std::vector{only};

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -53,6 +54,8 @@ class ClusterBackups final : public BackupDoor {
     uint64_t bytes = 0;
     int64_t complete = 0;  // as in Freshness
     int64_t offsite = 0;
+    bool abandoned = false;
+    uint64_t epoch = 0;  // the cluster's, when the broker was asked
   };
 
   void Post(Job job);
@@ -64,9 +67,16 @@ class ClusterBackups final : public BackupDoor {
 
   // Sorted, and including this broker.
   std::vector<std::string> BrokersOf(const ClusterRecord& record) const;
-  void Send(const ClusterRecord& record, const std::string& broker, PeerRequest request, PeerDone done);
+  void Send(const ClusterRecord& record, const std::string& broker, PeerRequest request, PeerDone done,
+            std::optional<absl::Duration> timeout = std::nullopt);
+  // A BackupKeeper::ClusterRotation. Brokers that do not respond are left to a later one.
+  void Rotate(const BackupKeeper::Request& request, const v1::Backup& created, Done<uint64_t> done);
+  // One after the other. Passes `deleted` plus the number of successes to `done`.
+  void DeleteEach(const ClusterRecord& record, const std::string& folder, std::vector<v1::Backup> backups,
+                  uint64_t deleted, const Done<uint64_t>& done);
   // Sends `list` to the broker that it names, or to all.
-  void Gather(const ClusterRecord& record, const v1::ListBackupsRequest& list, Gathered done);
+  void Gather(const ClusterRecord& record, const v1::ListBackupsRequest& list, Gathered done,
+              bool for_rotation = false);
   template <class Request>
   void SendToHolder(const Request& request, const PeerRequest& operation, Done<v1::Backup> done);
 

@@ -3,6 +3,8 @@
 #include <future>
 #include <memory>
 
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "broker/backup/retention.h"
 #include "common/clock.h"
@@ -26,6 +28,14 @@ std::string BackupName(absl::Time time, const Applied& commit, const BackupOwner
 }
 
 }  // namespace
+
+Applied CommitInName(const std::string& name) {
+  const std::vector<std::string> fields = absl::StrSplit(name, '-');
+  Applied commit;
+  const bool parsed =
+      fields.size() > 2 && absl::SimpleAtoi(fields[1], &commit.epoch) && absl::SimpleAtoi(fields[2], &commit.sequence);
+  return parsed ? commit : Applied();
+}
 
 absl::StatusOr<v1::CreateBackupResponse> CompleteBackup::Run() {
   manifest_.time = WallNow();

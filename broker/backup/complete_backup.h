@@ -11,6 +11,9 @@
 
 namespace penstock::broker::backup {
 
+// The commit of partition 0 in the name of a complete backup; zeros if the name is malformed.
+Applied CommitInName(const std::string& name);
+
 // Backs up every partition from this broker's replicas, and then writes the manifest. It runs on the thread of the
 // keeper of partition 0, and locks that partition's set throughout, which excludes other brokers that share it.
 class CompleteBackup {

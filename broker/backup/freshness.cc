@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/units.h"
 #include "fmt/format.h"
+#include "rocksdb/env.h"
 
 namespace penstock::broker::backup {
 namespace {
@@ -20,6 +21,11 @@ bool IsMarkedCorrupt(const std::string& set, const BackupManifest& manifest) {
     if (BackupRepository::IsMarkedCorrupt(SetOfPartition(set, partition), manifest.parts[partition].id)) return true;
   }
   return false;
+}
+
+std::string ReadAbandonedMark(const std::string& set) {
+  if (!FileExists(set + "/ABANDONED").value_or(false)) return "";
+  return TextOf(ParseFields(ReadWholeFile(set + "/ABANDONED").value_or("")), "name");
 }
 
 }  // namespace
@@ -43,20 +49,39 @@ std::string Freshness::OffsiteProblem() const {
       penstock::FormatDuration(offsite_max_age));
 }
 
-Freshness ReadFreshness(const std::string& backup_dir, absl::Duration max_age) {
+Freshness ReadFreshness(const std::string& backup_dir, absl::Duration max_age,
+                        absl::FunctionRef<Standing(const std::string& name)> standing_of) {
   Freshness freshness;
   freshness.offsite_max_age = max_age;
   const std::string set = backup_dir + "/default";
+  const auto judge = [&, marked = ReadAbandonedMark(set)](const std::string& name) {
+    if (name.empty()) return Standing::kSuperseded;
+    return name == marked ? Standing::kAbandoned : standing_of(name);
+  };
   if (const auto ids = ListBackupManifests(set); ids.ok() && !ids->empty()) {
     const BackupManifest newest = ReadBackupManifest(set, ids->back()).value_or(BackupManifest());
-    if (!IsMarkedCorrupt(set, newest)) freshness.Merge(absl::ToUnixSeconds(newest.time), 0);
+    const Standing standing = judge(newest.name);
+    if (standing == Standing::kCurrent && !IsMarkedCorrupt(set, newest)) {
+      freshness.Merge(absl::ToUnixSeconds(newest.time), 0);
+    }
+    freshness.abandoned = standing == Standing::kAbandoned;
+    if (freshness.abandoned) freshness.abandoned_name = newest.name;
   }
   // Written by deploy/offsite/penstock-offsite.
   if (const std::string record = backup_dir + "/.offsite"; FileExists(record).value_or(false)) {
-    freshness.Merge(0, static_cast<int64_t>(NumberOf(ParseFields(ReadWholeFile(record).value_or("")), "time")));
+    const Fields copy = ParseFields(ReadWholeFile(record).value_or(""));
+    if (judge(TextOf(copy, "name")) != Standing::kAbandoned) {
+      freshness.Merge(0, static_cast<int64_t>(NumberOf(copy, "time")));
+    }
     if (max_age == absl::ZeroDuration()) freshness.offsite_max_age = kDefaultOffsiteMaxAge;
   }
   return freshness;
+}
+
+absl::Status MarkAbandoned(const std::string& backup_dir, const std::string& name) {
+  const std::string set = backup_dir + "/default";
+  if (ReadAbandonedMark(set) == name) return absl::OkStatus();
+  return ReplaceFile(rocksdb::Env::Default(), set, "ABANDONED", fmt::format("name={}\n", name));
 }
 
 }  // namespace penstock::broker::backup

@@ -2,15 +2,30 @@
 
 #include <algorithm>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "broker/api/admin/backup_calls.h"
 #include "broker/api/fields.h"
+#include "broker/backup/retention.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 
 namespace penstock::broker::backup {
+namespace {
+
+// More than the clocks of brokers differ.
+constexpr int64_t kConcurrentSeconds = 3'600;
+
+Worth WorthOf(const v1::Backup& backup, const std::vector<Listing>& listings) {
+  const PeerResponse& holder = *std::ranges::find(listings, backup.broker(), &Listing::broker)->response;
+  if (std::ranges::contains(holder.unfinished_ids(), backup.backup_id())) return Worth::kUnfinished;
+  if (std::ranges::contains(holder.spare_ids(), backup.backup_id())) return Worth::kSpare;
+  return backup.name().empty() ? Worth::kSeparate : Worth::kComplete;
+}
+
+}  // namespace
 
 absl::StatusOr<v1::ListBackupsResponse> MergeListings(const std::vector<Listing>& listings) {
   v1::ListBackupsResponse merged;
@@ -59,6 +74,35 @@ absl::StatusOr<std::string> FindHolder(const std::vector<Listing>& listings, uin
   }
   if (holders.empty()) return absl::NotFoundError(fmt::format("backup {} not found on any broker", id));
   return holders.front();
+}
+
+absl::StatusOr<std::vector<v1::Backup>> FindExpired(const std::vector<Listing>& listings, const v1::Backup& created,
+                                                    uint32_t keep) {
+  ASSIGN_OR_RETURN(const v1::ListBackupsResponse merged, MergeListings(listings));
+  const auto is_created = [&](const v1::Backup& backup) {
+    return backup.broker() == created.broker() && backup.backup_id() == created.backup_id();
+  };
+  // By commit first, because clocks can be wrong.
+  const auto order = [&](const v1::Backup& backup) {
+    return std::tuple(backup.epoch(), backup.commit_sequence(), backup.create_time().seconds(), is_created(backup));
+  };
+  std::vector<v1::Backup> backups(merged.backups().begin(), merged.backups().end());
+  // The status reports unreadable backups until the operator deletes them.
+  std::erase_if(backups, [](const v1::Backup& backup) { return !backup.has_create_time(); });
+  if (std::ranges::none_of(backups, is_created)) return absl::AbortedError("the new backup is not listed");
+  std::ranges::stable_sort(backups, {}, order);
+  std::vector<Worth> worths;
+  for (const v1::Backup& backup : backups) {
+    const bool is_ahead = order(backup) > order(created);
+    if (is_ahead && backup.create_time().seconds() + kConcurrentSeconds > created.create_time().seconds()) {
+      return absl::AbortedError(fmt::format("broker {} has a newer backup", backup.broker()));
+    }
+    // An old backup with later commits belongs to an abandoned history.
+    worths.push_back(is_ahead ? Worth::kSpare : WorthOf(backup, listings));
+  }
+  std::vector<v1::Backup> expired;
+  for (const size_t index : SelectExpired(worths, keep)) expired.push_back(backups[index]);
+  return expired;
 }
 
 }  // namespace penstock::broker::backup

@@ -22,6 +22,11 @@ absl::StatusOr<v1::ListBackupsResponse> MergeListings(const std::vector<Listing>
 // The broker that has backup `id`. Fails if the id is ambiguous, and with `needs_all` also if a listing is incomplete.
 absl::StatusOr<std::string> FindHolder(const std::vector<Listing>& listings, uint32_t id, bool needs_all);
 
+// The backups to delete so that the brokers that have responded keep `keep` in total, oldest first. Aborted unless
+// `created` is the newest, so that two brokers never delete each other's new backups.
+absl::StatusOr<std::vector<v1::Backup>> FindExpired(const std::vector<Listing>& listings, const v1::Backup& created,
+                                                    uint32_t keep);
+
 }  // namespace penstock::broker::backup
 
 #endif  // PENSTOCK_BROKER_BACKUP_LISTING_H_

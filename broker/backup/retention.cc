@@ -2,11 +2,56 @@
 
 #include <algorithm>
 #include <set>
-#include <vector>
 
+#include "broker/storage/disk/backup_history.h"
+#include "broker/storage/disk/log_archive.h"
 #include "common/status.h"
 
 namespace penstock::broker::backup {
+
+std::vector<size_t> SelectExpired(const std::vector<Worth>& backups, uint32_t keep) {
+  std::set<size_t> kept;
+  for (const bool spare : {false, true}) {
+    for (size_t i = backups.size(); i-- > 0 && kept.size() < keep;) {
+      if (backups[i] != Worth::kUnfinished && (backups[i] == Worth::kSpare) == spare) kept.insert(i);
+    }
+  }
+  if (keep == 0 || kept.size() < keep) return {};
+  const auto newest_complete = std::ranges::find_last(backups, Worth::kComplete).begin();
+  std::vector<size_t> expired;
+  for (size_t i = 0; i < backups.size(); ++i) {
+    if (kept.contains(i) || std::next(backups.begin(), static_cast<ptrdiff_t>(i)) == newest_complete) continue;
+    if (backups[i] != Worth::kUnfinished || i < *kept.begin()) expired.push_back(i);
+  }
+  return expired;
+}
+
+absl::StatusOr<std::vector<Worth>> ClassifyParts(const std::string& set, size_t partition,
+                                                 const std::vector<BackupSummary>& backups) {
+  std::set<std::string> complete;
+  ASSIGN_OR_RETURN(const std::vector<uint32_t> manifests, ListBackupManifests(set));
+  for (const uint32_t id : manifests) {
+    const absl::StatusOr<BackupManifest> manifest = ReadBackupManifest(set, id);
+    if (absl::IsDataLoss(manifest.status())) continue;
+    RETURN_IF_ERROR(manifest.status());
+    complete.insert(manifest->name);
+  }
+  const std::string path = SetOfPartition(set, partition);
+  ASSIGN_OR_RETURN(const std::vector<HistoryFork> forks, ReadForks(path));
+  const BackupHistory history(forks);
+  std::vector<Worth> worths;
+  for (const BackupSummary& backup : backups) {
+    const std::string& name = backup.note.name;
+    if (!name.empty() && !complete.contains(name)) {
+      worths.push_back(Worth::kUnfinished);
+    } else if (!history.Contains(backup.note.applied) || BackupRepository::IsMarkedCorrupt(path, backup.id)) {
+      worths.push_back(Worth::kSpare);
+    } else {
+      worths.push_back(name.empty() ? Worth::kSeparate : Worth::kComplete);
+    }
+  }
+  return worths;
+}
 
 absl::Status DeletePart(const std::string& set, size_t partition, BackupRepository& repository, uint32_t id) {
   RETURN_IF_ERROR(DropBackupManifest(set, partition, id));
@@ -15,31 +60,23 @@ absl::Status DeletePart(const std::string& set, size_t partition, BackupReposito
 
 absl::StatusOr<uint64_t> PruneParts(const std::string& set, size_t partition, BackupRepository& repository,
                                     uint32_t keep) {
-  std::set<std::string> complete;
-  std::string newest_complete;
-  ASSIGN_OR_RETURN(const std::vector<uint32_t> manifests, ListBackupManifests(set));
-  for (const uint32_t id : manifests) {
-    const absl::StatusOr<BackupManifest> manifest = ReadBackupManifest(set, id);
-    if (absl::IsDataLoss(manifest.status())) continue;
-    RETURN_IF_ERROR(manifest.status());
-    complete.insert(manifest->name);
-    newest_complete = manifest->name;
+  const std::vector<BackupSummary> backups = repository.List();
+  ASSIGN_OR_RETURN(const std::vector<Worth> worths, ClassifyParts(set, partition, backups));
+  const std::vector<size_t> expired = SelectExpired(worths, keep);
+  for (const size_t index : expired) RETURN_IF_ERROR(DeletePart(set, partition, repository, backups[index].id));
+  return expired.size();
+}
+
+absl::Status PruneLogs(const BackupRepository& repository) {
+  ASSIGN_OR_RETURN(const std::vector<HistoryFork> forks, ReadForks(repository.path()));
+  BackupHistory needed(forks);
+  uint64_t oldest = UINT64_MAX;
+  for (const BackupSummary& backup : repository.List()) {
+    oldest = std::min(oldest, backup.note.applied.sequence);
+    // The logs of an abandoned history stay as long as its backups.
+    if (!needed.Contains(backup.note.applied)) needed = BackupHistory();
   }
-  std::vector<BackupSummary> backups = repository.List();
-  std::reverse(backups.begin(), backups.end());
-  uint32_t kept = 0;
-  uint64_t deleted = 0;
-  for (const BackupSummary& backup : backups) {
-    if (kept == keep) {
-      // Separate backups of one partition cannot replace it.
-      if (!newest_complete.empty() && backup.note.name == newest_complete) continue;
-      RETURN_IF_ERROR(DeletePart(set, partition, repository, backup.id));
-      ++deleted;
-    } else if (backup.note.name.empty() || complete.contains(backup.note.name)) {
-      ++kept;
-    }
-  }
-  return deleted;
+  return DropLogs(repository.log_path(), oldest, needed);
 }
 
 }  // namespace penstock::broker::backup

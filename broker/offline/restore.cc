@@ -14,6 +14,7 @@
 #include "broker/offline/pause_work.h"
 #include "broker/offline/report_text.h"
 #include "broker/offline/restore_plan.h"
+#include "broker/storage/disk/backup_history.h"
 #include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/data_dir.h"
 #include "broker/storage/disk/log_archive.h"
@@ -77,11 +78,14 @@ uint64_t EpochsForAge(absl::Duration age) {
 
 class Restore {
  public:
-  Restore(const RestoreRequest& request, const CoreOptions& options, BackupRepository& repository, DataDir& folder)
-      : request_(request), options_(options), repository_(repository), folder_(folder) {}
+  // `by_id`: the operator chose the backup, not the plan.
+  Restore(const RestoreRequest& request, bool by_id, const CoreOptions& options, BackupRepository& repository,
+          DataDir& folder)
+      : request_(request), by_id_(by_id), options_(options), repository_(repository), folder_(folder) {}
 
   absl::StatusOr<RestoredPartition> Run() {
-    ASSIGN_OR_RETURN(const std::vector<BackupSummary> candidates, Candidates(repository_, request_));
+    ASSIGN_OR_RETURN(std::vector<BackupSummary> candidates, Candidates(repository_, request_));
+    RETURN_IF_ERROR(ChooseHistory(&candidates));
     for (size_t i = 0; i < candidates.size(); ++i) {
       const absl::StatusOr<bool> fits = RestoreBase(candidates[i]);
       if (!fits.ok()) return fits.status();
@@ -100,11 +104,77 @@ class Restore {
     RETURN_IF_ERROR(WriteRestoreMark(folder_.path(), {options_.partition, report_.applied}));
     store_.reset();
     ASSIGN_OR_RETURN(report_.verified, VerifyFolder(folder_, options_));
+    RETURN_IF_ERROR(RecordFork());
     report_.data_dir = folder_.path();
     return report_;
   }
 
  private:
+  bool HasTarget() const { return request_.until && (request_.until->sequence || request_.until->time); }
+
+  // Decides which history is restored, and removes the candidates of other histories. It is the latest one, unless the
+  // operator names a backup or a time of another, or a target in its logs.
+  absl::Status ChooseHistory(std::vector<BackupSummary>* candidates) {
+    ASSIGN_OR_RETURN(std::vector<HistoryFork> forks, ReadForks(repository_.path()));
+    Applied logged;
+    for (const std::string& folder : request_.logs) {
+      ASSIGN_OR_RETURN(logged, LastLoggedCommit(folder));
+      ASSIGN_OR_RETURN(const std::vector<HistoryFork> own, ReadForks(folder + "/.."));
+      forks.append_range(own);
+    }
+    if (logged.sequence == 0) logged = LastStoredCommit();
+    history_ = latest_history_ = BackupHistory(forks);
+    const BackupSummary& first = candidates->front();
+    if (!history_.Contains(logged)) {
+      if (!by_id_ && !HasTarget()) {
+        return absl::FailedPreconditionError(fmt::format(
+            "--logs names a data directory that a later recovery has rolled back to commit {0}. Pass the logs of the "
+            "recovered directory, or add --until {0}. To restore the rolled-back state, add --backup ID",
+            history_.recovered_sequence()));
+      }
+      history_ = BackupHistory(forks, logged.epoch);
+    } else if (request_.logs.empty() && request_.until && request_.until->time) {
+      history_ = BackupHistory();  // whichever was live at that time
+    }
+    if (by_id_) {
+      if (!history_.Contains(first.note.applied)) history_ = BackupHistory(forks, first.note.applied.epoch);
+      return absl::OkStatus();
+    }
+    if (request_.logs.empty() && !HasTarget()) return RejectAbandoned(first, std::move(forks));
+    std::erase_if(*candidates, [&](const BackupSummary& backup) { return !history_.Contains(backup.note.applied); });
+    if (!candidates->empty()) return absl::OkStatus();
+    return absl::NotFoundError(fmt::format(
+        "the suitable backups in {} have commits that a recovery rolled back; use another backup set, or add --backup "
+        "ID to restore one of them",
+        repository_.path()));
+  }
+
+  absl::Status RejectAbandoned(const BackupSummary& backup, std::vector<HistoryFork> forks) const {
+    // The broker of the last restore may have been lost before it could record its fork.
+    ASSIGN_OR_RETURN(const std::optional<LastRestore> last, ReadLastRestore(repository_.path()));
+    const BackupSummary newest = repository_.List().back();
+    if (last && last->newest_id == newest.id && last->newest_sequence == newest.note.applied.sequence) {
+      forks.push_back(last->fork);
+    }
+    const BackupHistory history(std::move(forks));
+    if (history.Contains(backup.note.applied)) return absl::OkStatus();
+    return absl::FailedPreconditionError(fmt::format(
+        "backup {0} has commits that a later recovery rolled back, and {1} has no complete backup from after it. Use "
+        "a newer backup of another broker, or repeat that recovery with --until {2}. To restore the rolled-back "
+        "state, add --backup {0}",
+        backup.id, repository_.path(), history.recovered_sequence()));
+  }
+
+  absl::Status RecordFork() const {
+    if (request_.new_installation) return absl::OkStatus();
+    const HistoryFork fork = {report_.epoch, report_.applied.epoch, report_.applied.sequence};
+    RETURN_IF_ERROR(WriteFork(folder_.path(), fork));
+    // Skipping an incomplete backup is no decision against its commits.
+    if (!report_.recorded || (!by_id_ && !request_.until)) return absl::OkStatus();
+    const BackupSummary newest = repository_.List().back();
+    return WriteLastRestore(repository_.path(), {fork, newest.id, newest.note.applied.sequence});
+  }
+
   // False: it is beyond the moment.
   absl::StatusOr<bool> RestoreBase(const BackupSummary& backup) {
     report_.backup = backup.id;
@@ -139,6 +209,7 @@ class Restore {
     ReplayLimit limit;
     limit.sequence = request_.until->sequence;
     limit.time = request_.until->time;
+    limit.history = history_;
     limit.wall_offset = [this] {
       (void)ReadClock();  // it could be read before, and stays as it was
       return wall_offset_;
@@ -182,23 +253,31 @@ class Restore {
   }
 
   absl::Status ExplainShortReplay(const ReplayResult& result, bool latest) const {
+    if (!latest_history_.Contains(result.applied) && request_.logs.empty() && !by_id_) {
+      return absl::FailedPreconditionError(fmt::format(
+          "the logs reach only commit {} at {}, which a later recovery has rolled back. Add --logs with the logs of "
+          "the recovered directory, or repeat that recovery: --until {}",
+          result.applied.sequence, TimeOf(result.applied), latest_history_.recovered_sequence()));
+    }
     const std::string gap = result.after_gap == 0 ? ""
                                                   : fmt::format(
                                                         "The logs have a gap from commit {} to {}. In a cluster, "
                                                         "another broker's logs (--logs) may cover it. ",
                                                         result.applied.sequence + 1, result.after_gap - 1);
+    const std::string_view point =
+        latest_history_.Contains(result.applied) ? "that point" : "that point, which a later recovery has rolled back";
     if (latest && !request_.logs.empty()) {
       return absl::FailedPreconditionError(
           fmt::format("the logs of the lost data directory end with commit {} at {}, but replay from backup {} reaches "
                       "only commit {} at {}: a log in between is missing or corrupt, or an older backup is needed "
-                      "(--backup). {}To restore up to that point: --until {}",
+                      "(--backup). {}To restore up to {}: --until {}",
                       result.logged.sequence, TimeOf(result.logged), report_.backup, result.applied.sequence,
-                      TimeOf(result.applied), gap, result.applied.sequence));
+                      TimeOf(result.applied), gap, point, result.applied.sequence));
     }
     return absl::FailedPreconditionError(
         fmt::format("the logs reach only commit {} at {}, which may not be the last commit before the recovery target. "
-                    "{}To restore up to that point: --until {}",
-                    result.applied.sequence, TimeOf(result.applied), gap, result.applied.sequence));
+                    "{}To restore up to {}: --until {}",
+                    result.applied.sequence, TimeOf(result.applied), gap, point, result.applied.sequence));
   }
 
   // Ids and tokens that the original gave out after the backup are not given out again: epochs.h.
@@ -251,24 +330,28 @@ class Restore {
   }
 
   const RestoreRequest& request_;
+  const bool by_id_;
   CoreOptions options_;
   BackupRepository& repository_;
   DataDir& folder_;
   std::unique_ptr<Store> store_;
+  BackupHistory latest_history_;
+  BackupHistory history_;  // that is restored
   uint64_t backup_epoch_ = 0;
   Span wall_offset_ = 0;
   RestoredPartition report_;
 };
 
 // `finish` runs before a broker can use the directory, and its failure removes the directory.
-absl::StatusOr<RestoredPartition> RestorePartition(const RestoreRequest& request, const CoreOptions& options,
+absl::StatusOr<RestoredPartition> RestorePartition(const RestoreRequest& request, bool by_id,
+                                                   const CoreOptions& options,
                                                    absl::FunctionRef<absl::Status()> finish) {
   ASSIGN_OR_RETURN(const auto repository, BackupRepository::OpenExisting(request.repository));
   const std::vector<BackupSummary> backups = repository->List();
   const std::string instance = backups.empty() || request.new_installation ? "" : backups.back().note.instance;
   absl::StatusOr<RestoredPartition> report;
   RETURN_IF_ERROR(DataDir::FillNew(request.data_dir, instance, [&](DataDir& folder) {
-    report = Restore(request, options, *repository, folder).Run();
+    report = Restore(request, by_id, options, *repository, folder).Run();
     return report.ok() ? finish() : report.status();
   }));
   return report;
@@ -338,10 +421,12 @@ absl::StatusOr<RestoreUntil> RestoreUntil::Parse(const std::string& text) {
 absl::StatusOr<RestoreReport> RestoreBackup(const RestoreRequest& request, const CoreOptions& options) {
   ASSIGN_OR_RETURN(const RestorePlan plan, PlanRestore(request));
   RETURN_IF_ERROR(RemoveUnusedPartition(plan.first));
+  const bool by_id = request.backup.has_value();
   std::vector<RestoredPartition> others;
   const auto restore_others = [&]() -> absl::Status {
     for (const auto& [partition, part] : plan.others) {
-      absl::StatusOr<RestoredPartition> restored = RestorePartition(part, options, [] { return absl::OkStatus(); });
+      absl::StatusOr<RestoredPartition> restored =
+          RestorePartition(part, by_id, options, [] { return absl::OkStatus(); });
       RETURN_IF_ERROR(Annotate(
           restored.status(),
           fmt::format("nothing was restored (--single-partition restores one partition at a time): partition {}",
@@ -350,7 +435,7 @@ absl::StatusOr<RestoreReport> RestoreBackup(const RestoreRequest& request, const
     }
     return SyncFolder(request.data_dir);
   };
-  ASSIGN_OR_RETURN(RestoredPartition first, RestorePartition(plan.first, options, restore_others));
+  ASSIGN_OR_RETURN(RestoredPartition first, RestorePartition(plan.first, by_id, options, restore_others));
   RestoreReport report = {std::move(first), std::move(others), plan.warnings};
   if (!report.recorded) {
     report.warnings.emplace_back(

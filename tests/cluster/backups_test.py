@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Backups and point-in-time recovery across failovers, store copies and replaced disks."""
 
+import contextlib
+import fcntl
 import json
 import os
 import re
@@ -10,6 +12,14 @@ import unittest
 
 from harness.cluster_case import PATIENT, ClusterCase
 from harness.waiting import until
+
+
+@contextlib.contextmanager
+def locked(backup_set):
+    """Keeps brokers from creating a backup."""
+    with (backup_set / "LOCK.penstock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
 
 
 class BackupCase(ClusterCase):
@@ -62,6 +72,11 @@ class BackupCase(ClusterCase):
         return self.offline(
             "restored", "--restore", self.cluster.folder / directory / "default", "-o", "json", *options
         )
+
+    def restore_into(self, name, backups, *options):
+        ran = self.offline(name, "--restore", self.cluster.folder / backups, *options)
+        self.assertEqual(ran.returncode, 0, ran.stderr)
+        return ran.stderr
 
     def restored(self, *arguments):
         ran = self.restore(*arguments)
@@ -133,6 +148,27 @@ class OwnDirectories(BackupCase):
         until("the old log is deleted", lambda: not expired.exists())
         self.assertEqual(self.restored("backups-a", "--until", live), live)
         self.assertEqual(sorted(retained.iterdir()), young)
+
+    def test_keep_counts_the_backups_of_all_brokers_that_respond(self):
+        cluster = self.start()
+        self.create()
+        self.create()
+        self.lead("b")
+        self.ok("cluster", "drain", "a")
+        self.create("--keep", "2")
+        self.assertEqual(self.listed(), [("a", 2), ("b", 1)])
+
+        cluster.end("a")
+        self.create("--keep", "1")
+        cluster.start("a")
+        until("a has kept its backup", lambda: self.listed() == [("a", 2), ("b", 2)])
+        self.lead("c")
+        (cluster.folder / "backups-b/default/manifests/2").unlink()
+        self.create("--keep", "2")
+        self.assertEqual(self.listed(), [("a", 2), ("b", 2), ("c", 1)], "an unfinished backup displaces none")
+        self.create("--keep", "1")
+        self.assertEqual(self.listed(), [("c", 2)])
+        self.assertEqual(list(cluster.folder.glob("backups-[ab]/default/log/*")), [])
 
     def test_any_broker_reaches_the_backups_of_all(self):
         cluster = self.start()

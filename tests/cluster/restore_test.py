@@ -8,8 +8,9 @@ import shutil
 import signal
 import subprocess
 import unittest
+from datetime import UTC, datetime
 
-from backups_test import BackupCase
+from backups_test import BackupCase, locked
 from harness.paths import BIN, ROOT
 from harness.waiting import until
 
@@ -36,11 +37,6 @@ class PartitionedCase(BackupCase):
             return [view.get("leader") for view in self.cluster.partitions()] == [name, "c"]
 
         until(f"{name} and c are the leaders", are_apart)
-
-    def restore_into(self, name, backups, *options):
-        ran = self.offline(name, "--restore", self.cluster.folder / backups, *options)
-        self.assertEqual(ran.returncode, 0, ran.stderr)
-        return ran.stderr
 
 
 class Partitions(PartitionedCase):
@@ -144,6 +140,22 @@ class InDepth(PartitionedCase):
         hidden.rename(marker)
         self.assertEqual(self.restore_into("restored", "backups-a/default", "--backup", "1"), "")
 
+    def test_the_recovery_of_one_partition_is_backed_up(self):
+        cluster = self.start(*MAIL)
+        self.create()
+        self.enqueue(queue="mail")
+        self.create()
+        cluster.end(*cluster.brokers)
+        for name in cluster.brokers:
+            shutil.rmtree(cluster.data(f"{name}/partitions/1"))
+        self.restore_into("a/partitions/1", "backups-a/default@1", "--backup", "1")
+        cluster.start()
+        self.ok("cluster", "resume", "--accept-loss")
+        until("a third backup is complete", lambda: len(list(cluster.folder.glob("backups-?/default/manifests/*[0-9]"))) > 2)
+        self.lead("b")
+        self.create("--keep", "1")
+        self.assertEqual([len(self.listed("--partition", number)) for number in "01"], [1, 1])
+
     def test_the_schedule_survives_a_failover(self):
         cluster = self.start(*MAIL, "--backup.every", "1s", "--backup.keep", "2")
         cluster.end("a")
@@ -154,6 +166,141 @@ class InDepth(PartitionedCase):
         before = manifests()
         first = until("another broker creates a backup", lambda: manifests() - before)
         until("a later backup follows", lambda: manifests() - before - first)
+
+
+class RecoveryCase(BackupCase):
+    def purge_after_a_backup(self):
+        """The task and the time are between a good backup and a backup of the purged queue."""
+        self.create()
+        self.task = self.enqueue()
+        self.before_purge = datetime.now(UTC).isoformat()
+        self.ok("queue", "purge", "q", "--yes")
+        self.create()
+
+    def await_backup(self, directory, number):
+        until(f"backup {number} is created", (self.cluster.folder / directory / f"default/manifests/{number}").exists)
+
+    def refusal(self, *arguments):
+        ran = self.restore(*arguments)
+        self.assertEqual(ran.returncode, 78, ran.stdout)
+        self.assertIn("rolled back", ran.stderr)
+        return re.search(r"--until (\d+)", ran.stderr)[1]
+
+    def assert_waiting(self):
+        self.assertIn(self.task, self.ok("task", "list", "--queue", "q", "--state", "available", "-o", "name"))
+
+
+class Recovery(RecoveryCase):
+    def setUp(self):
+        self.backups = self.make("--backup.dir", "backups", "--backup.keep-logs", "1h", brokers=1).folder / "backups"
+        self.start_standalone("a")
+        self.purge_after_a_backup()
+        self.cluster.end("a")
+        self.purged = self.cluster.data("a").rename(self.cluster.data("purged"))
+
+    def recover(self):
+        ran = self.offline("a", "--restore", self.backups / "default", "--until", self.before_purge, "-o", "json")
+        self.assertEqual(ran.returncode, 0, ran.stderr)
+        return str(json.loads(ran.stdout)["commit"]["sequence"])
+
+    def restart_from_backup(self, *options):
+        self.cluster.end("a")
+        self.restored("backups", *options)
+        self.cluster.lose_disk("a")
+        self.cluster.data("restored").rename(self.cluster.data("a"))
+        self.start_standalone("a")
+
+    def test_the_recovered_state_is_backed_up_and_the_abandoned_one_expires_first(self):
+        self.recover()
+        self.start_standalone("a")
+        self.await_backup("backups", 3)
+        self.create("--keep", "3")
+        self.assertEqual([number for _, number in self.listed()], [1, 3, 4])
+        self.restart_from_backup()
+        self.assert_waiting()
+
+    def test_a_loss_before_the_first_new_backup_does_not_bring_back_the_abandoned_state(self):
+        recovered = self.recover()
+        self.assertEqual(self.refusal("backups"), recovered)
+        with locked(self.backups / "default"):
+            self.start_standalone("a")
+            later = self.enqueue()
+            until("the status reports it", lambda: "the last backup failed" in self.cluster.penstock("status").stdout)
+            self.cluster.end("a")
+        now = datetime.now(UTC).isoformat()
+        for options in ((), ("--until", "latest"), ("--until", now), ("--logs", self.purged / "db")):
+            self.assertEqual(self.refusal("backups", *options), recovered, options)
+        self.assertRegex(self.restore("backups", "--until", "9999").stderr, f"--until {recovered}$")
+        self.assertEqual(self.restored("backups", "--until", recovered), recovered)
+        self.assertGreater(int(self.restored("backups", "--backup", "2")), int(recovered))
+        self.restart_from_backup("--logs", self.cluster.data("a/db"))
+        self.assert_waiting()
+        self.has(later)
+
+    def test_a_return_to_the_original_directory_makes_its_history_the_latest(self):
+        self.recover()
+        self.start_standalone("a")
+        self.await_backup("backups", 3)
+        self.cluster.lose_disk("a")
+        self.purged.rename(self.cluster.data("a"))
+        self.start_standalone("a")
+        self.await_backup("backups", 4)
+        task = self.enqueue()
+        self.create()
+        self.restart_from_backup()
+        self.has(task)
+
+    def test_the_schedule_starts_anew_after_a_restore_and_a_repair(self):
+        schedule = ("--backup.every", "24h", "--backup.keep", "1")
+        self.restore_into("a", "backups/default")
+        self.start_standalone("a", *schedule)
+        self.await_backup("backups", 3)
+        self.cluster.end("a", how=signal.SIGTERM)
+        self.cluster.data("a").rename(self.cluster.data("damaged"))
+        self.assertEqual(self.offline("damaged", "--repair", "--to", self.cluster.data("a")).returncode, 0)
+        self.start_standalone("a", *schedule)
+        self.await_backup("backups", 4)
+        self.assertEqual([number for _, number in self.listed()], [1, 2, 3, 4])
+
+
+class ClusterRecovery(RecoveryCase):
+    def test_every_broker_learns_that_its_backups_are_abandoned(self):
+        cluster = self.start()
+        self.task = self.enqueue()
+        self.create()
+        self.lead("b")
+        self.ok("queue", "purge", "q", "--yes")
+        self.create()
+        cluster.lose_disk(*cluster.brokers)
+        self.restore_into("a", "backups-a/default")
+        cluster.start()
+        self.ok("cluster", "resume", "--accept-loss")
+        self.await_backup("backups-a", 2)
+        until("b marks its backup", (cluster.folder / "backups-b/default/ABANDONED").exists)
+        self.refusal("backups-b")
+        self.assert_waiting()
+        self.create("--keep", "3")
+        self.assertEqual(self.listed(), [("a", 1), ("a", 2), ("a", 3)])
+
+    def test_the_schedule_starts_anew_after_a_rebuild_and_after_leaving(self):
+        cluster = self.start("--backup.every", "24h")
+
+        def manifests():
+            return set(cluster.folder.glob("backups-?/default/manifests/*[0-9]"))
+
+        self.create()
+        before = manifests()
+        cluster.lose_disk(*cluster.members)
+        cluster.start(*cluster.members)
+        until("the cluster is rebuilt", lambda: cluster.penstock("cluster", "rebuild").returncode == 0)
+        until("a backup follows the rebuild", lambda: manifests() - before)
+        self.lead("a")
+        self.create()
+        cluster.end(*cluster.brokers)
+        before = manifests()
+        self.assertEqual(self.offline("a", "--leave-cluster", "--ignore-etcd").returncode, 0)
+        self.start_standalone("a")
+        until("the standalone broker creates a backup", lambda: manifests() - before)
 
 
 class Standalone(BackupCase):

@@ -1,6 +1,7 @@
 penstock_library(penstock_rocksdb_store
   SOURCES
     backup_content.cc
+    backup_history.cc
     backup_manifest.cc
     backup_repository.cc
     ballast.cc

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <ranges>
 #include <string_view>
 #include <tuple>
 #include <utility>
@@ -133,10 +134,10 @@ absl::StatusOr<bool> CopyLog(const std::filesystem::path& log, const std::string
 }
 
 // Notes what a commit that was found in a log reveals about missing ones. `last`: of its kind of log, or null.
-void NoteLoggedCommit(const Applied& commit, uint64_t epoch_end, Applied* last, ReplayResult* result) {
+void NoteLoggedCommit(const Applied& commit, bool is_wanted, Applied* last, ReplayResult* result) {
   if (last != nullptr && std::tie(commit.epoch, commit.sequence) > std::tie(last->epoch, last->sequence))
     *last = commit;
-  if (commit.epoch < result->applied.epoch || commit.epoch >= epoch_end) return;
+  if (!is_wanted || commit.epoch < result->applied.epoch) return;
   if (commit.sequence <= result->applied.sequence + 1) return;
   if (result->after_gap == 0 || commit.sequence < result->after_gap) result->after_gap = commit.sequence;
 }
@@ -159,13 +160,39 @@ absl::StatusOr<uint64_t> CopyLogs(const std::string& db_path, const std::string&
   return copied;
 }
 
-absl::Status DropLogs(const std::string& log_path, uint64_t oldest) {
+absl::Status DropLogs(const std::string& log_path, uint64_t oldest, const BackupHistory& history) {
   ASSIGN_OR_RETURN(const auto copies, LogFiles(log_path));
   for (const std::filesystem::path& copy : copies) {
     const auto name = CopyName::Parse(copy);
-    if (name && name->last <= oldest) RETURN_IF_ERROR(DeleteCopy(copy));
+    if (!name || std::min(name->last, history.LastOf(name->epoch)) > oldest) continue;
+    bool needed = false;
+    if (name->last > oldest) {
+      // The name has only the first epoch, and the log may continue in the history that a fork began.
+      ASSIGN_OR_RETURN(const std::string content, ReadWholeFile(copy.string()));
+      ForEachLoggedCommit(content, [&](const LoggedCommit& commit) {
+        needed = commit.applied->sequence > oldest && history.Contains(*commit.applied);
+        return !needed;
+      });
+    }
+    if (!needed) RETURN_IF_ERROR(DeleteCopy(copy));
   }
   return absl::OkStatus();
+}
+
+absl::StatusOr<Applied> LastLoggedCommit(const std::string& db_path) {
+  Applied last;
+  for (const std::string& folder : {db_path, db_path + "/archive"}) {
+    ASSIGN_OR_RETURN(const auto logs, LogFiles(folder));
+    for (const std::filesystem::path& log : std::views::reverse(logs)) {
+      ASSIGN_OR_RETURN(const std::string content, ReadWholeFile(log.string()));
+      ForEachLoggedCommit(content, [&](const LoggedCommit& commit) {
+        last = *commit.applied;
+        return true;
+      });
+      if (last.sequence != 0) return last;
+    }
+  }
+  return last;
 }
 
 absl::StatusOr<ReplayResult> ReplayLogs(const std::vector<std::string>& folders, const Applied& from,
@@ -189,8 +216,9 @@ absl::StatusOr<ReplayResult> ReplayLogs(const std::vector<std::string>& folders,
       Applied* const last = file.parent_path().filename() == kRetainedLogsName ? &result.retained : &result.logged;
       absl::Status committed;
       ForEachLoggedCommit(content, [&](const LoggedCommit& commit) {
-        NoteLoggedCommit(*commit.applied, epoch_end, name ? nullptr : last, &result);
-        if (!commit.Follows(result.applied) || commit.applied->epoch >= epoch_end) return true;
+        const bool is_wanted = commit.applied->epoch < epoch_end && limit.history.Contains(*commit.applied);
+        NoteLoggedCommit(*commit.applied, is_wanted, name ? nullptr : last, &result);
+        if (!is_wanted || !commit.Follows(result.applied)) return true;
         if (!limit.Allows(*commit.applied)) {
           result.limit_reached = true;
           return false;

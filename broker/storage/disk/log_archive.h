@@ -18,6 +18,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "broker/storage/applied.h"
+#include "broker/storage/disk/backup_history.h"
 #include "broker/storage/store.h"
 
 namespace penstock::broker {
@@ -27,8 +28,11 @@ namespace penstock::broker {
 // Returns how many files were copied.
 absl::StatusOr<uint64_t> CopyLogs(const std::string& db_path, const std::string& log_path);
 
-// Deletes the copies that are of no use to backups of commit `oldest` or later. UINT64_MAX: all.
-absl::Status DropLogs(const std::string& log_path, uint64_t oldest);
+// Deletes the copies that have no commit of `history` after `oldest`. UINT64_MAX: all.
+absl::Status DropLogs(const std::string& log_path, uint64_t oldest, const BackupHistory& history = {});
+
+// The last commit in RocksDB's own logs in `db_path`; sequence 0: there is none.
+absl::StatusOr<Applied> LastLoggedCommit(const std::string& db_path);
 
 // How far a replay goes.
 struct ReplayLimit {
@@ -37,6 +41,7 @@ struct ReplayLimit {
   // How far wall time was from a commit's, after those taken so far. Empty: not at all.
   std::function<int64_t()> wall_offset;
   uint64_t epoch_end = UINT64_MAX;  // take no copied commits of this epoch or later: a restored broker's
+  BackupHistory history;            // take only its commits
 
   bool Allows(const Applied& applied) const {
     return (!sequence || applied.sequence <= *sequence) &&

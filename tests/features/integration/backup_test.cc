@@ -63,6 +63,8 @@ class BackupTest : public ::testing::Test {
     ASSERT_TRUE(broker_->WaitUntilReady()) << broker_->output();
     port_ = broker_->port();
   }
+  // A restored broker would record its history in backups_, and back up there.
+  void StartRestoredBroker(const std::string& data) { StartBroker(data, {"--backup.dir", folder_ / "unused"}); }
   void KillBroker() {
     broker_->Signal(SIGKILL);
     broker_->Wait();
@@ -185,13 +187,13 @@ TEST_F(BackupTest, KilledBrokerIsRestoredWithAllThatWasAcknowledged) {
     EXPECT_EQ(ran.code, 0) << ran.out;
     const Ran verified = Verify(to);
     EXPECT_EQ(verified.code, 0) << verified.out;
-    StartBroker(to);
+    StartRestoredBroker(to);
   };
   const auto before = Fingerprint(data_);
   restore(folder_ / "first", {"--backup", "1"});
   EXPECT_EQ(Known(before_first), before_first.size());
   StopBroker();
-  restore(folder_ / "second", {});
+  restore(folder_ / "second", {"--backup", "2"});
   EXPECT_EQ(Known(before_second), before_second.size());
   StopBroker();
   // The logs of the folder that was lost lead up to the last acknowledgement.
@@ -284,7 +286,7 @@ TEST_F(BackupTest, RestoreEndsAtTheMomentOrCommitThatIsAskedFor) {
   const auto expect_it_ends_before = [&](const Ran& ran) {
     ASSERT_EQ(ran.code, 0) << ran.out;
     EXPECT_THAT(ran.out, HasSubstr("\"backup_id\": 1,"));
-    ASSERT_NO_FATAL_FAILURE(StartBroker(restored));
+    ASSERT_NO_FATAL_FAILURE(StartRestoredBroker(restored));
     EXPECT_EQ(Known(in_backup), in_backup.size());
     EXPECT_EQ(Known(before), before.size());
     EXPECT_EQ(Known(after), 0u);

@@ -1,0 +1,65 @@
+#ifndef PENSTOCK_BROKER_STORAGE_DISK_BACKUP_HISTORY_H_
+#define PENSTOCK_BROKER_STORAGE_DISK_BACKUP_HISTORY_H_
+
+// A recovery to an earlier commit forks the history of a store. The commits after the fork are abandoned, and their
+// numbers are used again. These files record forks, and deploy/offsite/penstock-offsite reads the first kind:
+//
+//   FORK.EPOCH    in a restored data directory, and in the backup sets of the brokers that continue its history
+//   LAST_RESTORE  in a backup set: the fork of a restore whose broker may not have started yet
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "broker/storage/applied.h"
+
+namespace penstock::broker {
+
+struct HistoryFork {
+  uint64_t epoch = 0;  // the commits of the new history have at least this epoch
+  // The last commit that it inherits.
+  uint64_t parent_epoch = 0;
+  uint64_t sequence = 0;
+};
+
+class BackupHistory {
+ public:
+  // Contains every commit.
+  BackupHistory() = default;
+  // The history that has the commits of `epoch`; by default, the latest.
+  explicit BackupHistory(std::vector<HistoryFork> forks, uint64_t epoch = UINT64_MAX);
+
+  // The highest sequence number that a commit of `epoch` can have in this history.
+  uint64_t LastOf(uint64_t epoch) const;
+  bool Contains(const Applied& commit) const { return commit.sequence <= LastOf(commit.epoch); }
+  // The commit to which the latest recovery went back; 0: there was none.
+  uint64_t recovered_sequence() const { return forks_.empty() ? 0 : forks_.front().sequence; }
+
+ private:
+  std::vector<HistoryFork> forks_;  // latest first
+  uint64_t last_epoch_ = UINT64_MAX;
+};
+
+// `directory` is a backup set or a data directory. It has no forks if it does not exist.
+absl::StatusOr<std::vector<HistoryFork>> ReadForks(const std::string& directory);
+// Does nothing if the fork is recorded already.
+absl::Status WriteFork(const std::string& directory, const HistoryFork& fork);
+absl::Status DropForksAfter(const std::string& directory, uint64_t epoch);
+
+struct LastRestore {
+  HistoryFork fork;
+  // Identifies the set's newest backup at that time.
+  uint32_t newest_id = 0;
+  uint64_t newest_sequence = 0;
+};
+
+absl::StatusOr<std::optional<LastRestore>> ReadLastRestore(const std::string& set);
+absl::Status WriteLastRestore(const std::string& set, const LastRestore& restore);
+absl::Status DropLastRestore(const std::string& set);
+
+}  // namespace penstock::broker
+
+#endif  // PENSTOCK_BROKER_STORAGE_DISK_BACKUP_HISTORY_H_
