@@ -12,6 +12,7 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+from backups_test import locked
 from harness.paths import BIN, ROOT
 from harness.seaweedfs import seaweedfs
 from harness.waiting import until
@@ -45,12 +46,13 @@ class OffsiteCase(PartitionedCase):
 
     def start_s3(self):
         folder = self.cluster.folder
-        endpoint = self.enterContext(seaweedfs(folder / "s3", self.cluster.port("i", 0), "ACCESS_KEY", "SECRET_KEY"))
+        server = seaweedfs(folder / "s3", self.cluster.port("i", 0), "my-bucket", "ACCESS_KEY", "SECRET_KEY")
+        endpoint = self.enterContext(server)
         config = re.search("```ini\n(.*?)```", RUNBOOK, re.DOTALL)[1]
         config = config.replace("provider = AWS", f"provider = SeaweedFS\nendpoint = {endpoint}")
         self.assertIn(endpoint, config)
         (folder / "rclone.conf").write_text(config.replace("OBSCURED_PASSWORD", self.shell("rclone obscure secret")))
-        self.shell("rclone mkdir storage:my-bucket")
+        self.assertIn("AccessDenied", self.shell("rclone mkdir --retries 1 storage:another-bucket", code=1))
 
     def destroy_site(self):
         self.cluster.lose_disk(*self.cluster.brokers, *self.cluster.members)
@@ -69,7 +71,8 @@ class Directory(OffsiteCase):
     PUSH = "penstock-offsite push backups offsite:"
 
     def setUp(self):
-        self.folder = self.make("--backup.dir", "backups", "--backup.offsite-max-age", "1h", brokers=1).folder
+        options = ("--backup.dir", "backups", "--backup.offsite-max-age", "1h", "--backup.keep-logs", "1h")
+        self.folder = self.make(*options, brokers=1).folder
         (self.folder / "rclone.conf").write_text(f"[offsite]\ntype = alias\nremote = {self.folder}/remote\n")
         self.start_standalone("a")
 
@@ -124,6 +127,68 @@ class Directory(OffsiteCase):
         self.assertFalse((self.folder / "backups").exists())
         self.shell(self.PUSH)
         self.assertIn("not a directory", self.shell("penstock-offsite push missing/backups offsite:", code=1))
+
+    def test_a_push_fails_if_only_other_sets_have_backups(self):
+        self.create()
+        self.shell(self.PUSH)
+        self.await_stale(0)
+        self.create("--folder", "other")
+        shutil.rmtree(self.folder / "backups/default")
+        shutil.rmtree(self.folder / "remote")
+        self.assertIn("has no copy", self.shell(self.PUSH, code=1))
+        self.await_stale(1)
+
+    def test_another_password_is_rejected(self):
+        self.create()
+        saved, other = (self.shell(f"rclone obscure {word}").strip() for word in ("saved", "other"))
+        for number, (path, names) in enumerate((("", "standard"), ("site/a", "standard"), ("", "off"))):
+            with self.subTest(path=path, names=names):
+                config = f"type = crypt\nremote = {self.folder}/remote-{number}\nfilename_encryption = {names}"
+                (self.folder / "rclone.conf").write_text(f"[offsite]\n{config}\npassword = {saved}\n")
+                self.shell(self.PUSH + path)
+                self.assertIn("cannot decrypt", self.shell(self.PUSH + path, code=1, RCLONE_CRYPT_PASSWORD=other))
+
+    def test_an_abandoned_copy_is_neither_fresh_nor_restored_and_is_deleted_first(self):
+        task = self.enqueue()
+        good = self.create()["name"]
+        self.shell(self.PUSH)
+        self.ok("queue", "purge", "q", "--yes")
+        purged = self.create()["name"]
+        self.shell(self.PUSH)
+        self.cluster.lose_disk("a")
+        self.restore_into("a", "backups/default", "--backup", "1")
+        with locked(self.folder / "backups/default"):
+            self.start_standalone("a")
+            until("the copy does not count", lambda: "no backup has an off-site" in self.cluster.penstock("status").stdout)
+            self.assertIn("rolled back", self.shell(self.PUSH, code=1))
+        self.assertIn("rolled back", self.shell("penstock-offsite restore offsite: --data-dir b", code=1))
+        self.shell("penstock-offsite pull offsite: pulled", PENSTOCK_OFFSITE_BACKUP=purged)
+
+        recovered = self.create()["name"]
+        self.shell(self.PUSH)
+        self.assertEqual(self.copies(), [good, recovered])
+        self.await_stale(0)
+        self.cluster.lose_disk("a")
+        self.shell("penstock-offsite restore offsite: --data-dir a")
+        self.start_standalone("a")
+        self.has(task)
+
+    def test_the_erasure_steps_leave_no_copy(self):
+        task = self.ok("enqueue", "q", "t", "PLANTED-MARKER", "-o", "name").strip()
+
+        def holders():
+            files = [file for place in ("backups", "remote") for file in (self.folder / place).rglob("*")]
+            marked = [file for file in files if file.is_file() and b"PLANTED-MARKER" in file.read_bytes()]
+            return {file.relative_to(self.folder).parts[0] for file in marked}
+
+        self.create()
+        self.shell(self.PUSH)
+        self.assertEqual(holders(), {"backups", "remote"})
+        self.ok("task", "delete", task)
+        self.ok("storage", "compact", "--wait", "--delete-archived-logs")
+        self.create("--keep", "1")
+        self.shell(self.PUSH, PENSTOCK_OFFSITE_KEEP="1")
+        self.assertEqual((holders(), len(self.copies())), (set(), 1))
 
     def test_a_corrupt_backup_is_neither_fresh_nor_pushed(self):
         self.create()
@@ -215,6 +280,26 @@ class S3(OffsiteCase):
         self.assertEqual(self.copies()[1:], [backup["name"]])
 
 
+class BucketKey(OffsiteCase):
+    def test_a_key_for_one_bucket_copies_prunes_and_restores(self):
+        self.make("--backup.dir", "backups", brokers=1)
+        self.start_standalone("a")
+        self.start_s3()
+        push = "penstock-offsite push backups offsite:"
+        for _ in range(2):
+            task = self.enqueue()
+            name = self.create()["name"]
+            self.shell(push, PENSTOCK_OFFSITE_KEEP="1")
+            files = self.shell("rclone lsf --recursive --files-only offsite:").split()
+            self.assertEqual({file.partition("/")[0] for file in files}, {name})
+        other = self.shell("rclone obscure other").strip()
+        self.assertIn("cannot decrypt", self.shell(push, code=1, RCLONE_CRYPT_PASSWORD=other))
+        self.cluster.lose_disk("a")
+        self.shell("penstock-offsite restore offsite: --data-dir a")
+        self.start_standalone("a")
+        self.has(task)
+
+
 class Benchmark(OffsiteCase):
     def test_a_million_tasks(self):
         cluster = self.begin("--backup.dir", "backups-all")
@@ -233,4 +318,4 @@ class Benchmark(OffsiteCase):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2, defaultTest=["Directory", "S3"])
+    unittest.main(verbosity=2, defaultTest=["Directory", "S3", "BucketKey"])

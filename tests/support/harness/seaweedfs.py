@@ -4,6 +4,7 @@ import contextlib
 import json
 import socket
 import subprocess
+import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,15 +14,15 @@ PORTS = [f"-{server}.port{kind}" for server in ("s3", "master", "volume", "filer
 
 
 @contextlib.contextmanager
-def seaweedfs(directory: Path, first_port: int, access_key: str, secret_key: str) -> Iterator[str]:
-    """Yields the S3 endpoint. The server uses eight consecutive ports."""
+def seaweedfs(directory: Path, first_port: int, bucket: str, access_key: str, secret_key: str) -> Iterator[str]:
+    """Yields the S3 endpoint. The key can only use the objects of the bucket. The server uses eight consecutive ports."""
     conda_env = Path(__file__).parents[1] / "conda_env"
     programs = subprocess.check_output([conda_env, "seaweedfs", "seaweedfs=4.18"], text=True).strip()
     directory.mkdir()
     identity = {
         "name": "test",
         "credentials": [{"accessKey": access_key, "secretKey": secret_key}],
-        "actions": ["Admin"],
+        "actions": [f"{action}:{bucket}" for action in ("List", "Read", "Write")],
     }
     (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
     command = [
@@ -44,6 +45,9 @@ def seaweedfs(directory: Path, first_port: int, access_key: str, secret_key: str
 
         try:
             until("SeaweedFS listens", listens)
+            filer = first_port + PORTS.index("-filer.port")
+            request = urllib.request.Request(f"http://127.0.0.1:{filer}/buckets/{bucket}/", method="POST")
+            urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
             yield f"http://127.0.0.1:{first_port}"
         finally:
             server.kill()
