@@ -1,6 +1,6 @@
 # The program is thin, so that tests can run its commands in their own process.
 penstock_library(penstock_cli
-  SOURCES bench/consumers.cc bench/histogram.cc bench/interrupt.cc bench/producer.cc enqueue_lines.cc json_payload.cc
+  SOURCES bench/consumers.cc bench/histogram.cc bench/interrupt.cc bench/producer.cc enqueue_lines.cc batch_sender.cc payload_reader.cc json_payload.cc
   COLD    access_command.cc token_command.cc app.cc arguments.cc audit_command.cc backup_command.cc storage_command.cc bench/bench_command.cc bulk_command.cc bulk_run.cc selection.cc
           character_width.cc cluster_choice.cc cluster_command.cc cluster_resume.cc cluster_text.cc completion.cc connection.cc console.cc context.cc
           dead_letters.cc queue_kinds.cc workflow/value_text.cc field_errors.cc

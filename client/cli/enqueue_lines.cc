@@ -1,20 +1,20 @@
 #include "client/cli/enqueue_lines.h"
 
 #include <algorithm>
+#include <csignal>
 #include <cstdio>
+#include <deque>
 #include <utility>
 #include <vector>
 
+#include "client/cli/batch_sender.h"
+#include "client/cli/bench/interrupt.h"
 #include "client/cli/calls.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
-#include "client/cli/task_fields.h"
-#include "client/client.h"
+#include "client/cli/payload_reader.h"
 #include "client/task_spec.h"
-#include "common/input.h"
 #include "common/json/media_type.h"
-#include "common/json/syntax.h"
-#include "common/mutex.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
@@ -25,136 +25,70 @@ namespace penstock::cli {
 namespace {
 
 constexpr absl::Duration kProgressInterval = absl::Milliseconds(100);
-// Refused lines that are named one by one.
-constexpr uint64_t kRefusedShown = 10;
 // The most that any broker takes in one call (its limits.tasks_per_call and limits.message).
 constexpr size_t kTasksAtOnce = 10'000;
 constexpr size_t kBytesAtOnce = 64 << 20;
 
-struct Answer {
-  uint64_t line = 0;
-  absl::StatusOr<EnqueueResult> result;
-};
-
-// The payloads of standard input: its lines, without empty ones.
-class Payloads {
- public:
-  Payloads(CommandContext& context, const NewTask& model)
-      : lines_(context.console.in, kPayloadMax), json_(api_json::IsJsonMediaType(model.options.content_type)) {}
-
-  // nullopt: there are no more.
-  absl::StatusOr<std::optional<std::string_view>> Next() {
-    while (true) {
-      const absl::StatusOr<std::optional<std::string_view>> line = lines_.Next();
-      if (!line.ok()) return Explain(line.status());
-      if (!*line) return line;
-      const std::string_view text = **line;
-      if (text.empty() || (json_ && text.find_first_not_of(" \t") == std::string_view::npos)) continue;
-      // Invalid JSON ends the input: later lines of a pretty-printed document can be valid by accident.
-      if (const absl::Status valid = json_ ? api_json::CheckSyntax(text, lines_.line()) : absl::OkStatus();
-          !valid.ok()) {
-        return absl::InvalidArgumentError(
-            fmt::format("{}; --stdin-lines requires one complete JSON value per line (split an array with jq -c '.[]')",
-                        ToStd(valid.message())));
-      }
-      return line;
-    }
-  }
-  uint64_t line() const { return lines_.line(); }
-  uint64_t bytes() const { return lines_.bytes(); }
-
- private:
-  static absl::Status Explain(const absl::Status& status) {
-    std::string problem = fmt::format("cannot read standard input: {}", ToStd(status.message()));
-    if (absl::IsOutOfRange(status)) problem += kOverPayloadMax;
-    return absl::Status(status.code(), problem);
-  }
-
-  LineReader lines_;
-  const bool json_;
-};
-
-// Where the client's threads leave answers for the main thread.
-class Answers {
- public:
-  void Put(Answer answer) {
-    MutexLock lock(mu_);
-    answers_.push_back(std::move(answer));
-    arrived_.Signal();
-  }
-  std::vector<Answer> Take() {
-    MutexLock lock(mu_);
-    return std::exchange(answers_, {});
-  }
-  // Returns when there is an answer or the time is over.
-  void WaitFor(absl::Duration time) {
-    MutexLock lock(mu_);
-    if (answers_.empty()) arrived_.WaitFor(mu_, time);
-  }
-
- private:
-  Mutex mu_;
-  CondVar arrived_;
-  std::vector<Answer> answers_ ABSL_GUARDED_BY(mu_);
-};
+bool IsJson(const NewTask& model) { return api_json::IsJsonMediaType(model.options.content_type); }
 
 class LineEnqueuer {
  public:
-  LineEnqueuer(CommandContext& context, const NewTask& model)
-      : context_(context), model_(model), list_(context, "tasks"), payloads_(context, model) {}
+  LineEnqueuer(CommandContext& context, std::shared_ptr<Route> route, v1::TaskSpec model, bool json)
+      : context_(context),
+        list_(context, "tasks"),
+        sender_(context, std::move(route), std::move(model)),
+        input_(context.console.in, json, BatchSender::kMaxTasks, BatchSender::kMaxBytes) {}
 
-  absl::StatusOr<int> Run() {
-    ASSIGN_OR_RETURN(client_, Client::Connect(context_.MakeClientOptions()));
-    ReadAndEnqueue();
-    while (answered() < sent_ && !Hopeless()) {
-      answers_.WaitFor(kProgressInterval);
-      TakeAnswers();
-    }
-    // Answers what is still under way, so that it is known which line is the first that was lost.
-    client_.reset();
-    TakeAnswers();
+  int Run() {
+    const absl::Status status = StoreAll();
     progress_.Clear();
     if (context_.globals.format != Format::kTable) list_.Finish();
-    Summarize();
-    if (failed() == 0 && input_.ok()) return kExitOk;
-    return enqueued_ > 0 ? kExitPartial : ExitCodeOf(failure_.ok() ? input_ : failure_);
+    Summarize(status);
+    return !status.ok() && enqueued_ > 0 ? kExitPartial : ExitCodeOf(status);
   }
 
  private:
-  void ReadAndEnqueue() {
-    while (!Hopeless()) {
-      const absl::StatusOr<std::optional<std::string_view>> payload = payloads_.Next();
-      if (!payload.ok()) input_ = payload.status();
-      if (!payload.ok() || !*payload) break;
-      NewTask task = model_;
-      task.payload = **payload;
-      ++sent_;
-      client_->EnqueueAsync(std::move(task), [this, line = payloads_.line()](absl::StatusOr<EnqueueResult> result) {
-        answers_.Put({line, std::move(result)});
-      });
-      TakeAnswers();
+  absl::Status StoreAll() {
+    while (true) {
+      if (!end_ && !sender_.HasFullBatch(pending_)) {
+        end_ = input_.Take(pending_.empty() ? kProgressInterval : absl::ZeroDuration(), &pending_);
+      }
+      // Before sending, because Ctrl-C also ends the writer of a pipe, possibly within a line.
+      RETURN_IF_ERROR(Update(absl::OkStatus()));
+      if (pending_.empty()) {
+        if (end_) return end_->status;
+        continue;
+      }
+      const auto on_wait = [this](const absl::Status& reason) { return Update(reason); };
+      ASSIGN_OR_RETURN(const v1::EnqueueManyResponse response, sender_.StoreFirst(pending_, on_wait));
+      for (const v1::EnqueueResult& result : response.results()) Record(result);
     }
-    // What was read and not sent is not enqueued either.
-    stopped_early_ = Hopeless();
   }
 
-  void TakeAnswers() {
-    for (Answer& answer : answers_.Take()) {
-      if (answer.result.ok()) {
-        Succeeded(*answer.result);
-      } else {
-        Failed(answer.line, answer.result.status());
-      }
+  void Record(const v1::EnqueueResult& result) {
+    last_line_ = pending_.front().number;
+    stored_bytes_ = pending_.front().end_offset;
+    pending_.pop_front();
+    ++enqueued_;
+    if (result.duplicate()) ++duplicates_;
+    if (context_.globals.format != Format::kTable) list_.Add(result, {});
+  }
+
+  // Draws the progress, with the reason for a wait. Returns Cancelled after an interrupt.
+  absl::Status Update(const absl::Status& reason) {
+    if (Interrupt::number() != 0) return absl::CancelledError("interrupted");
+    if (progress_.IsDue()) {
+      progress_.Draw(ProgressText() + (reason.ok() ? "" : "; waiting: " + Printable(ToStd(reason.message()))));
     }
-    if (progress_.IsDue()) progress_.Draw(ProgressText());
+    return absl::OkStatus();
   }
 
   std::string ProgressText() const {
-    const std::string text = fmt::format("{} tasks, {}/s", FormatCount(answered()), FormatRate(RateOf(answered())));
+    const std::string text = fmt::format("{} tasks, {}/s", FormatCount(enqueued_), FormatRate(Rate()));
     const uint64_t size = context_.console.in_bytes;
     if (size == 0) return text;
     constexpr int kWidth = 30;
-    const double part = std::min(1.0, static_cast<double>(payloads_.bytes()) / static_cast<double>(size));
+    const double part = std::min(1.0, static_cast<double>(stored_bytes_) / static_cast<double>(size));
     const auto filled = static_cast<size_t>(part * kWidth);
     return fmt::format("[{}{}] {:3.0f}%  {}", std::string(filled, '#'), std::string(kWidth - filled, '.'), part * 100,
                        text);
@@ -162,82 +96,38 @@ class LineEnqueuer {
   absl::Duration Elapsed() const {
     return std::max(context_.console.clock->Read().elapsed - start_, absl::Milliseconds(1));
   }
-  double RateOf(uint64_t tasks) const { return static_cast<double>(tasks) / absl::ToDoubleSeconds(Elapsed()); }
+  double Rate() const { return static_cast<double>(enqueued_) / absl::ToDoubleSeconds(Elapsed()); }
 
-  void Succeeded(const EnqueueResult& result) {
-    ++enqueued_;
-    if (result.duplicate) ++duplicates_;
-    if (context_.globals.format == Format::kTable) return;
-    v1::EnqueueResult item;
-    item.set_task_id(result.id.ToString());
-    item.set_duplicate(result.duplicate);
-    item.set_replaced(result.replaced);
-    if (result.cache) {
-      item.mutable_cache()->set_status(static_cast<v1::CacheStatus>(result.cache->status));
-      item.mutable_cache()->set_key(result.cache->key);
-    }
-    list_.Add(item, {});
-  }
-
-  void Failed(uint64_t line, const absl::Status& status) {
-    if (absl::IsInvalidArgument(status)) {
-      if (failure_.ok()) failure_ = status;
-      if (++refused_ > kRefusedShown) return;
-      progress_.Clear();
-      context_.Error(Annotate(status, fmt::format("line {}", line)));
-      return;
-    }
-    if (lost_ == 0) failure_ = status;
-    first_lost_ = lost_ == 0 ? line : std::min(first_lost_, line);
-    ++lost_;
-  }
-
-  absl::Status Explain(const absl::Status& status) const {
-    if (ExitCodeOf(status) != kExitUnavailable || LeaderOf(status)) return status;
-    return absl::Status(status.code(), fmt::format("cannot reach the broker at {}: {}", context_.globals.endpoint,
-                                                   WhyNotConnected(std::string(ToStd(status.message())))));
-  }
-
-  // A wrong line is its own fault; anything else is the broker's state, and would meet the next line too.
-  bool Hopeless() const { return lost_ > 0; }
-  uint64_t failed() const { return refused_ + lost_; }
-  uint64_t answered() const { return enqueued_ + failed(); }
-
-  void Summarize() {
-    if (refused_ > kRefusedShown) {
-      context_.Note(fmt::format("penstock: {} more lines were rejected", FormatCount(refused_ - kRefusedShown)));
-    }
-    if (lost_ > 0) {
-      context_.Error(Annotate(Explain(failure_), fmt::format("line {} and later lines", first_lost_)));
-    }
-    if (!input_.ok()) context_.Error(input_);
+  void Summarize(const absl::Status& status) {
     std::string text = fmt::format("enqueued {} in {}, {}/s", CountOf(enqueued_ - duplicates_, "task"),
-                                   penstock::FormatDuration(Elapsed()), FormatRate(RateOf(enqueued_)));
+                                   penstock::FormatDuration(Elapsed()), FormatRate(Rate()));
     if (duplicates_ > 0) text += fmt::format("; {} already existed", FormatCount(duplicates_));
-    if (failed() > 0) text += fmt::format("; {} failed", FormatCount(failed()));
-    if (stopped_early_) text += fmt::format("; stopped after line {}", FormatCount(payloads_.line()));
-    if (!input_.ok() && sent_ > 0) text += "; the rest of the input was skipped";
+    if (status.ok()) return context_.Note(text);
+    const bool input_failed = pending_.empty() && end_ && status == end_->status;
+    const uint64_t line = input_failed ? end_->line : pending_.empty() ? last_line_ + 1 : pending_.front().number;
+    if (const size_t count = sender_.unconfirmed(); count > 0) {
+      const std::string lines = fmt::format("lines {} to {}", line, pending_[count - 1].number);
+      context_.Error(Annotate(status, lines));
+      text += fmt::format("; either all or none of {} are also enqueued, and no later line is", lines);
+    } else {
+      context_.Error(input_failed ? status : Annotate(status, fmt::format("line {} and later lines", line)));
+      text += fmt::format("; resume at line {}", line);
+    }
     context_.Note(text);
   }
 
   CommandContext& context_;
-  const NewTask& model_;
   ListPrinter list_;
   const absl::Duration start_ = context_.console.clock->Read().elapsed;
   ProgressLine progress_{context_.console, kProgressInterval};
-  Answers answers_;
-  Payloads payloads_;
-  uint64_t sent_ = 0;
-  uint64_t enqueued_ = 0;  // duplicates included
+  BatchSender sender_;
+  ReadAhead input_;
+  std::optional<ReadAhead::End> end_;
+  std::deque<PayloadLine> pending_;  // read, and not known to be stored
+  uint64_t enqueued_ = 0;            // duplicates included
   uint64_t duplicates_ = 0;
-  uint64_t refused_ = 0;
-  uint64_t lost_ = 0;  // failed, or with an unknown outcome, for a reason that is not their own
-  uint64_t first_lost_ = 0;
-  bool stopped_early_ = false;
-  absl::Status failure_;  // what the exit code says if nothing was enqueued
-  absl::Status input_;    // why the rest of the input was not read
-  // Last: its threads use the others until it is gone.
-  std::unique_ptr<Client> client_;
+  uint64_t last_line_ = 0;  // that is stored
+  uint64_t stored_bytes_ = 0;
 };
 
 // With the line that a refusal of a task is about. `lines`: the number of each task's.
@@ -250,7 +140,19 @@ absl::Status NameLine(const absl::Status& status, const std::vector<uint64_t>& l
 }  // namespace
 
 absl::StatusOr<int> EnqueueLines(CommandContext& context, const NewTask& model) {
-  return LineEnqueuer(context, model).Run();
+  v1::TaskSpec spec;
+  RETURN_IF_ERROR(FillTaskSpec(model, &spec));
+  ASSIGN_OR_RETURN(const Connection* broker, context.Broker());
+  int code = kExitOk;
+  int signal = 0;
+  {
+    const Interrupt interrupt;
+    code = LineEnqueuer(context, broker->route(), std::move(spec), IsJson(model)).Run();
+    signal = Interrupt::number();
+  }
+  // A shell script stops only if the command ends by the signal.
+  if (signal != 0) std::raise(signal);
+  return code;
 }
 
 absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& model, const std::string& request_id,
@@ -259,7 +161,7 @@ absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& m
   request.set_request_id(request_id);
   std::vector<uint64_t> lines;
   size_t bytes = 0;
-  Payloads payloads(context, model);
+  PayloadReader payloads(context.console.in, IsJson(model));
   while (true) {
     const absl::StatusOr<std::optional<std::string_view>> payload = payloads.Next();
     if (!payload.ok()) {
@@ -294,9 +196,6 @@ absl::StatusOr<int> EnqueueLinesAtOnce(CommandContext& context, const NewTask& m
     list.Finish();
   }
   const auto& results = response.results();
-  if (model.options.cache && !results.empty() && !results[0].has_cache()) {
-    context.Note("the broker has no result cache, so the tasks run uncached; upgrade the broker");
-  }
   const auto duplicates = static_cast<size_t>(
       std::count_if(results.begin(), results.end(), [](const auto& result) { return result.duplicate(); }));
   std::string summary = fmt::format("enqueued {} atomically", CountOf(lines.size() - duplicates, "task"));

@@ -847,8 +847,7 @@ TEST_F(CommandsTest, EveryLineBecomesATask) {
   EXPECT_EQ(ran.code, 0);
   EXPECT_EQ(ran.out, "");
   EXPECT_THAT(ran.err, StartsWith("enqueued 3 tasks in "));
-  EXPECT_EQ(Run({"enqueue", "q", "t", "--stdin-lines", "-o", "name"}).out,
-            "0000000000g00\n0000000000g01\n0000000000g02\n");
+  EXPECT_THAT(Run({"enqueue", "q", "t", "--stdin-lines", "-o", "name"}).out, MatchesRegex("(0000000000g0[0-2]\n){3}"));
   // Blanks are a payload like any other.
   input = " \t";
   EXPECT_THAT(Run({"enqueue", "q", "t", "--stdin-lines"}).err, StartsWith("enqueued 1 task in "));
@@ -942,12 +941,12 @@ TEST_F(CommandsTest, LinesGoInAllAtOnceOrNotAtAll) {
   EXPECT_EQ(Calls().size(), calls) << "nobody was asked";
 }
 
-TEST_F(CommandsTest, LinesThatAreRefusedAreNamedAndTheOthersGoIn) {
+TEST_F(CommandsTest, AnImportStopsAtARejectedLine) {
   input = "one\nbad\nthree\n";
   const Ran ran = Run({"enqueue", "q", "t", "--stdin-lines"});
   EXPECT_EQ(ran.code, 7);
-  EXPECT_THAT(ran.err, AllOf(HasSubstr("penstock: line 2: tasks[0].payload: is bad\n"),
-                             HasSubstr("enqueued 2 tasks in "), HasSubstr("; 1 failed\n")));
+  EXPECT_THAT(ran.err, AllOf(HasSubstr("penstock: line 2 and later lines: "), HasSubstr(": is bad\n"),
+                             HasSubstr("enqueued 1 task in "), EndsWith("; resume at line 2\n")));
 }
 
 // Over the broker's limits.message: gRPC would end the stream over it.
@@ -955,15 +954,15 @@ TEST_F(CommandsTest, ALineThatIsTooLargeIsRefusedLikeOthers) {
   input = "one\n" + std::string(5'000'000, 'x') + "\nthree\n";
   const Ran ran = Run({"enqueue", "q", "t", "--stdin-lines"});
   EXPECT_EQ(ran.code, 7);
-  EXPECT_THAT(ran.err, AllOf(HasSubstr("penstock: line 2: "), HasSubstr("limits.message"),
-                             HasSubstr("enqueued 2 tasks in "), HasSubstr("; 1 failed\n")));
+  EXPECT_THAT(ran.err, AllOf(HasSubstr("penstock: line 2 and later lines: "), HasSubstr("limits.message"),
+                             HasSubstr("enqueued 1 task in "), EndsWith("; resume at line 2\n")));
 }
 
-// Moves a little whenever somebody looks, so that what is drawn every 100 ms is drawn often.
+// Advances whenever it is read, so that progress is drawn after every batch.
 class RestlessClock : public Clock {
  public:
   Now Read() const override {
-    clock_.Advance(absl::Milliseconds(30));
+    clock_.Advance(absl::Milliseconds(100));
     return clock_.Read();
   }
 
@@ -992,7 +991,7 @@ TEST_F(ProgressTest, ATerminalSeesABarThatGrowsAndGoes) {
   is_terminal = true;
   input_is_file = true;
   const std::vector<std::string> lines = Lines();
-  ASSERT_GT(lines.size(), 100u);
+  ASSERT_GT(lines.size(), 5u);
   EXPECT_EQ(lines.front(), "");
   EXPECT_THAT(lines.back(), MatchesRegex("enqueued 5,000 tasks in [^\n]*/s\n"));
   int percent_before = 0;
@@ -1016,7 +1015,7 @@ TEST_F(ProgressTest, ATerminalSeesABarThatGrowsAndGoes) {
 TEST_F(ProgressTest, APipeOfUnknownLengthHasCountsOnly) {
   is_terminal = true;
   const std::vector<std::string> lines = Lines();
-  ASSERT_GT(lines.size(), 100u);
+  ASSERT_GT(lines.size(), 5u);
   EXPECT_THAT(lines[1], MatchesRegex("[0-9,]+ tasks, [0-9,.]+/s"));
   EXPECT_THAT(lines.back(), StartsWith("enqueued 5,000 tasks in "));
 }
