@@ -161,6 +161,7 @@ penstock_library(penstock_core
   UNIT
     quota/accounts.cc
     quota/enforce.cc
+    quota/reserve.cc
     usage/backfill.cc
     usage/buckets.cc
     usage/ledger.cc

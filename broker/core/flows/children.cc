@@ -95,7 +95,7 @@ std::optional<Place> PlaceChild(Env& env, Flow* flow, StepRecord* step, const v1
 
 TaskId EnqueueChild(Env& env, const Flow& flow, const NewTask& task, const Place& place) {
   const TaskId child = env.enqueuer.AddChild(task, place);
-  quota::Charge(env.context, *place.queue, /*derived=*/true);
+  quota::ChargeDerived(env.context, *place.queue);
   const TaskId parent = TaskId::Parse(flow.definition->spec.parent().task_id()).value_or(TaskId());
   const Lease* lease = env.context.state.FindLease(flow.id);
   if (lease != nullptr && env.release_handles(*lease, task.queue, task.type, task.labels)) {

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "broker/core/quota/reserve.h"
 #include "broker/core/state/core_context.h"
 
 namespace penstock::broker::quota {
@@ -14,7 +15,18 @@ constexpr double kAverageSeconds = 10;
 constexpr double kMaxRemoteDebtSeconds = 60;
 constexpr double kFullBatch = 10'000;
 
+// The given partition, and the others that have enqueued for the quota.
+size_t CountEnqueueingPartitions(const Inputs& inputs, const std::string& name, uint32_t partition) {
+  const auto found = inputs.usage.find(name);
+  if (found == inputs.usage.end()) return 1;
+  const auto is_other = [&](const auto& entry) { return entry.first != partition && entry.second.enqueued > 0; };
+  return 1 + static_cast<size_t>(std::ranges::count_if(found->second, is_other));
+}
+
 }  // namespace
+
+Accounts::Accounts(CoreContext& context) : context_(context) {}
+Accounts::~Accounts() = default;
 
 void Accounts::Update() {
   std::shared_ptr<const Inputs> inputs = context_.options.quota_inputs();
@@ -27,6 +39,7 @@ void Accounts::Update() {
     const auto added = static_cast<double>(remote.enqueued - std::min(remote.enqueued, account.remote_enqueued));
     account.remote_bytes = remote.stored_bytes;
     account.remote_enqueued = remote.enqueued;
+    ReserveOf(account).set_partitions(CountEnqueueingPartitions(*inputs_, name, context_.options.partition));
     // The report is late, so its tasks first take the tokens that have overflowed meanwhile.
     const double owed = added - std::exchange(account.overflow, 0);
     const double max_debt = std::max(kMaxRemoteDebtSeconds * account.quota.enqueue_rate, kFullBatch);
@@ -46,7 +59,9 @@ void Accounts::Configure(const Inputs& inputs) {
     account.tokens = account.derived_tokens = account.burst();
     account.rate_exceeded_until = account.storage_exceeded_until = 0;
     account.remote_enqueued = RemoteUsage(inputs, quota.name).enqueued;
+    reserves_[quota.name] = std::make_unique<Reserve>(account);
   }
+  std::erase_if(reserves_, [this](const auto& entry) { return !accounts_.contains(entry.first); });
   for (const auto& [name, queue] : context_.state.queues()) {
     queue->quotas = Covering(name);
     for (Account* account : queue->quotas) account->local_bytes += queue->totals.bytes;
@@ -89,10 +104,13 @@ std::vector<View> Accounts::Views() {
   views.reserve(accounts_.size());
   for (auto& [name, account] : accounts_) {
     Refill(&account);
-    views.push_back({account.quota, account.stored() - account.remote_bytes, account.enqueued_total,
-                     account.rejected_total, account.recent_tasks / kAverageSeconds,
-                     context_.now.wall < std::max(account.rate_exceeded_until, account.storage_exceeded_until),
-                     context_.now.wall < account.storage_exceeded_until});
+    const Quota& quota = account.quota;
+    const Time now = context_.now.wall;
+    const bool full =
+        now < account.storage_exceeded_until || (quota.stored_bytes != 0 && account.stored() >= quota.stored_bytes);
+    const bool too_fast = now < account.rate_exceeded_until || (quota.enqueue_rate != 0 && account.tokens <= -1);
+    views.push_back({quota, account.stored() - account.remote_bytes, account.enqueued_total, account.rejected_total,
+                     account.recent_tasks / kAverageSeconds, full || too_fast, full});
   }
   return views;
 }

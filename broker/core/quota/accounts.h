@@ -16,10 +16,13 @@ struct CoreContext;
 
 namespace penstock::broker::quota {
 
+class Reserve;
+
 // Keeps one account for each quota of the access file, and links the queues to them (QueueState::quotas).
 class Accounts {
  public:
-  explicit Accounts(CoreContext& context) : context_(context) {}
+  explicit Accounts(CoreContext& context);
+  ~Accounts();
 
   // Applies CoreOptions::quota_inputs. Call it before the commands of a step.
   void Update();
@@ -28,6 +31,7 @@ class Accounts {
   std::vector<Account*> Covering(std::string_view queue);
   // Advances the account's buckets to the current time.
   void Refill(Account* account) const;
+  Reserve& ReserveOf(const Account& account) { return *reserves_.at(account.quota.name); }
   std::vector<View> Views();
 
  private:
@@ -37,6 +41,7 @@ class Accounts {
   CoreContext& context_;
   std::shared_ptr<const Inputs> inputs_;
   std::map<std::string, Account> accounts_;
+  std::map<std::string, std::unique_ptr<Reserve>> reserves_;
 };
 
 }  // namespace penstock::broker::quota

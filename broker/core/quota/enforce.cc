@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "absl/algorithm/container.h"
+#include "broker/core/quota/reserve.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/units.h"
@@ -38,10 +39,11 @@ Span TimeToEarn(const Account& account, double tokens) {
 
 }  // namespace
 
-void Request::Add(const std::vector<Account*>& accounts, uint64_t spec_bytes, const QueueState* source) {
+void Request::Add(const std::vector<Account*>& accounts, std::string_view queue, uint64_t spec_bytes,
+                  const QueueState* source) {
   for (Account* account : accounts) {
     Share* share = absl::c_find_if(shares_, [&](const Share& other) { return other.account == account; });
-    if (share == shares_.end()) share = &shares_.emplace_back(Share{account});
+    if (share == shares_.end()) share = &shares_.emplace_back(Share{account, queue});
     ++share->tasks;
     if (source == nullptr || !absl::c_linear_search(source->quotas, account)) {
       share->bytes += spec_bytes + kTaskOverheadBytes;
@@ -50,7 +52,7 @@ void Request::Add(const std::vector<Account*>& accounts, uint64_t spec_bytes, co
 }
 
 absl::Status Request::CheckBytes(CoreContext& context) const {
-  for (const auto& [account, tasks, bytes] : shares_) {
+  for (const auto& [account, queue, tasks, bytes] : shares_) {
     const uint64_t limit = account->quota.stored_bytes;
     NoteLowestBytes(account);
     if (limit == 0 || bytes == 0 || account->stored() + bytes <= limit) continue;
@@ -77,11 +79,15 @@ absl::Status Request::Check(CoreContext& context) const {
   for (const Share& share : shares_) {
     Account* account = share.account;
     context.quotas.Refill(account);
-    // One token admits a batch of any size, or single tasks would starve it. Later calls wait for the debt.
+    // One token admits a batch of any size, or single tasks would starve it. Later batches wait for the debt.
     if (account->quota.enqueue_rate == 0 || account->tokens >= 1) continue;
+    const Span for_debt = TimeToEarn(*account, 1 - account->tokens);
+    const auto for_reserve =
+        context.quotas.ReserveOf(*account).TimeUntilAdmitted(share.queue, share.tasks, context.now.wall);
+    if (for_reserve == 0) continue;
     account->rejected_total += share.tasks;
     NoteRateExceeded(context, account);
-    const absl::Duration wait = ToDuration(TimeToEarn(*account, 1 - account->tokens));
+    const absl::Duration wait = ToDuration(std::min(for_debt, for_reserve.value_or(for_debt)));
     return LimitReached(
         "quota.enqueue_rate",
         fmt::format("quota {} allows {} tasks per second; retry in {}, or ask an operator to raise the quota",
@@ -91,19 +97,33 @@ absl::Status Request::Check(CoreContext& context) const {
   return absl::OkStatus();
 }
 
+void Request::Charge(CoreContext& context) const {
+  for (const auto& [account, queue, tasks, bytes] : shares_) {
+    context.quotas.Refill(account);
+    const auto count = static_cast<double>(tasks);
+    account->enqueued_total += tasks;
+    account->recent_tasks += count;
+    if (account->quota.enqueue_rate == 0) continue;
+    context.quotas.ReserveOf(*account).Charge(queue, tasks, context.now.wall);
+    // Derived tasks that use the whole rate must slow down by what the reserve admits.
+    if (account->tokens < 1 && account->derived_tokens < account->burst() / 2) account->derived_tokens -= count;
+    account->tokens -= count;
+  }
+}
+
 absl::Status CheckBytes(CoreContext& context, const QueueState& queue, uint64_t bytes, const QueueState* source) {
   Request request;
-  request.Add(queue.quotas, bytes, source);
+  request.Add(queue.quotas, queue.name, bytes, source);
   return request.CheckBytes(context);
 }
 
-void Charge(CoreContext& context, const QueueState& queue, bool derived) {
+void ChargeDerived(CoreContext& context, const QueueState& queue) {
   for (Account* account : queue.quotas) {
     context.quotas.Refill(account);
     ++account->enqueued_total;
     account->recent_tasks += 1;
-    if (!derived || account->tokens > -kMaxDerivedDebtSeconds * account->quota.enqueue_rate) account->tokens -= 1;
-    if (derived) account->derived_tokens -= 1;
+    if (account->tokens > -kMaxDerivedDebtSeconds * account->quota.enqueue_rate) account->tokens -= 1;
+    account->derived_tokens -= 1;
   }
 }
 

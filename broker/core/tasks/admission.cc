@@ -193,7 +193,7 @@ absl::Status Admission::CheckStepQueues(const NewTask& graph) {
     if (context_.quotas.any() && !task.queue().empty() && task.queue() != graph.queue) {
       const QueueState* root = context_.state.FindQueue(graph.queue);
       quota::Request request;
-      request.Add(context_.quotas.Covering(task.queue()), task.ByteSizeLong(), root);
+      request.Add(context_.quotas.Covering(task.queue()), task.queue(), task.ByteSizeLong(), root);
       RETURN_IF_ERROR(request.Check(context_));
     }
     QueueState* queue = task.queue() == graph.queue ? nullptr : context_.state.FindQueue(task.queue());
@@ -305,7 +305,7 @@ absl::Status Admission::CheckQuotas(const QueueState* source) {
   quota::Request request;
   for (const Candidate& candidate : candidates_) {
     const QueueState& queue = *candidate.place.queue;
-    if (candidate.adds_task || !candidate.keeps_holder) request.Add(queue.quotas, candidate.bytes, source);
+    if (candidate.adds_task || !candidate.keeps_holder) request.Add(queue.quotas, queue.name, candidate.bytes, source);
   }
   return request.Check(context_);
 }
@@ -461,9 +461,9 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
   const bool grows = task.spec.size() > stored.spec().size() + kOptionBytes;
   const QueueState* source = context_.state.FindQueue(stored.lane.queue);
   const bool enters_quota = source == nullptr || source->quotas != queue.quotas;
+  quota::Request request;
+  request.Add(queue.quotas, queue.name, task.spec.size(), grows ? nullptr : source);
   if (moves || grows) {
-    quota::Request request;
-    request.Add(queue.quotas, task.spec.size(), grows ? nullptr : source);
     RETURN_IF_ERROR(enters_quota ? request.Check(context_) : request.CheckBytes(context_));
     RETURN_IF_ERROR(usage::CheckRoom(context_, place.queue, 1, task.spec.size()));
   }
@@ -477,7 +477,7 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
   candidates_.clear();
   candidates_.emplace_back().place = place;
   RETURN_IF_ERROR(CheckLanes());
-  if (enters_quota) quota::Charge(context_, queue, /*derived=*/false);
+  if (enters_quota) request.Charge(context_);
   return place;
 }
 

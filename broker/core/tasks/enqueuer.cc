@@ -175,10 +175,18 @@ std::vector<EnqueueResult> Enqueuer::Add(const std::vector<NewTask>& tasks) {
   results.reserve(tasks.size());
   const std::vector<Admission::Candidate>& candidates = admission_.MakeRoom();
   for (size_t i = 0; i < tasks.size(); ++i) results.push_back(Add(tasks[i], candidates[i]));
-  for (size_t i = 0; context_.quotas.any() && i < tasks.size(); ++i) {
+  if (!context_.quotas.any()) return results;
+  quota::Request request;
+  for (size_t i = 0; i < tasks.size(); ++i) {
     if (results[i].duplicate && !results[i].replaced) continue;
-    quota::Charge(context_, *context_.state.FindQueue(tasks[i].queue), admission_.admitted_follow_ups());
+    const QueueState& queue = *context_.state.FindQueue(tasks[i].queue);
+    if (admission_.admitted_follow_ups()) {
+      quota::ChargeDerived(context_, queue);
+    } else {
+      request.Add(queue.quotas, queue.name, tasks[i].spec.size());
+    }
   }
+  request.Charge(context_);
   return results;
 }
 

@@ -1,6 +1,8 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(quotas_limits COMMAND ${here}/limits_test.py LABELS quick ${options})
+penstock_check(quotas_reserve COMMAND ${here}/reserve_test.py ${options})
+penstock_check(quotas_import COMMAND ${here}/import_test.py DEFAULT --skip-slow ${options})
 penstock_check(quotas_statistics COMMAND ${here}/statistics_test.py LABELS quick ${options})
 penstock_check(quotas_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 15 ${options})
 penstock_check(quotas_producers COMMAND ${here}/producers_test.py IMPORTS features/relay COST 15 ${options})

@@ -42,6 +42,7 @@ class Cluster(QuotaCase, TaskCluster):  # type: ignore[misc]  # both fixtures de
 
         self.call("EnqueueMany", tasks=[SMALL | {"queue": "apart-rate"}] * 1_000)
         until("partition 0 waits for the batch", self.waits_for_minutes)
+        self.start(SMALL, queue="light-rate")
 
         self.cluster.end("a")
         self.cluster.await_well("b", "c")
@@ -53,7 +54,7 @@ class Cluster(QuotaCase, TaskCluster):  # type: ignore[misc]  # both fixtures de
 
     def waits_for_minutes(self) -> bool:
         try:
-            self.start(SMALL, queue="q-rate")
+            self.call("EnqueueMany", tasks=[SMALL | {"queue": "q-rate"}] * 2)
         except Refused as error:
             return re.search(r"retry in \d+m\b", error.message) is not None
         return False

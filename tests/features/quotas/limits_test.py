@@ -41,6 +41,14 @@ class StoredBytes(QuotaCase):
         self.call("DeleteQueue", name="q1", force=True)
         self.start(LARGE)
 
+    def test_a_quota_above_its_limit_is_exceeded_without_any_enqueue(self) -> None:
+        task = self.start(LARGE)
+        self.limit(stored_bytes=5_000)
+        self.assertTrue(self.quota().get("exceeded"))
+        self.assertIn("quota-exceeded", [finding["code"] for finding in self.call("GetStatus")["findings"]])
+        self.call("DeleteTask", taskId=task)
+        self.assertNotIn("exceeded", self.quota())
+
     def test_every_path_is_limited(self) -> None:
         done = self.handler(keepInput=True).complete()
         own, foreign = self.start(LARGE, uniqueKey={"key": "k"}), self.start(LARGE, queue="billing")
@@ -95,13 +103,13 @@ class EnqueueRate(QuotaCase):
         batch = {"requestId": "r" * 16, "tasks": [SMALL | {"queue": "q"}] * 3}
         self.assertEqual(self.call("EnqueueMany", **batch)["results"], self.call("EnqueueMany", **batch)["results"])
         self.b.advance(2_000)
-        self.assertIn("0.001 tasks per second; retry in", self.rejects(SMALL, "q-new"))
+        self.assertIn("0.001 tasks per second; retry in", self.over("EnqueueMany", tasks=batch["tasks"][:2]))
         self.start(SMALL, queue="billing")
         self.b.advance(1_000)
         self.start(SMALL)
         self.rejects(SMALL)
         self.assertEqual(scrape(self.b).values("quota_enqueued_total", quota="mail"), [4])
-        self.assertEqual(scrape(self.b).values("quota_rejected_total", quota="mail"), [2])
+        self.assertEqual(scrape(self.b).values("quota_rejected_total", quota="mail"), [3])
         command = [str(BIN / "penstock"), "--endpoint", f"127.0.0.1:{self.b.grpc_port}", "access", "quotas"]
         shown = subprocess.check_output(command, env={"PENSTOCK_TOKEN": "mail"}, text=True, timeout=LIMIT)
         self.assertRegex(shown, r"mail +q\*, apart\* .* 0.001/s")
@@ -118,7 +126,7 @@ class EnqueueRate(QuotaCase):
         self.assertIn("retryDelay", send("q", "q2"))
         self.assertEqual(set(send("billing", "q")), {"frameNumber", "errorCode", "errorMessage"})
 
-    def test_a_pipelining_producer_keeps_its_order_without_a_retry_storm(self) -> None:
+    def test_an_import_keeps_its_order_without_a_retry_storm(self) -> None:
         self.limit(enqueue_rate=1_000)
         command = [str(BIN / "penstock"), "--endpoint", f"127.0.0.1:{self.b.grpc_port}", "--timeout", f"{LIMIT}s"]
         command += ["enqueue", "q", "t", "--key", "k", "--stdin-lines", "-o", "name"]
@@ -143,9 +151,10 @@ class EnqueueRate(QuotaCase):
         for number in range(10):
             run.apply(f"child-{number}", call=SMALL | {"queue": "q"})
         self.assertIn("pauses", self.call("GetQueue", name="billing")["queue"])
-        self.rejects(SMALL)
+        batch = [SMALL | {"queue": "q"}] * 2
+        self.over("EnqueueMany", tasks=batch)
         self.b.advance(2_001)
-        self.start(SMALL)
+        self.call("EnqueueMany", tasks=batch)
 
     def test_a_fan_out_runs_at_the_rate(self) -> None:
         flow = self.start(FAN_OUT)
