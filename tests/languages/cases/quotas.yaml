@@ -34,3 +34,12 @@
     - {do: enqueue, task: {queue: $queue.other, key: k}, repeat: 20}
     - {do: enqueue, task: {queue: $queue.other, key: k}}
     - {call: AdminService.GetQueue, with: {name: $queue.other}, ok: {queue: {stats: {enqueued_total: 21}}}}
+
+- rule: enqueue_all continues in smaller requests if the debt of a batch outlasts its timeout
+  access:
+    rules: *rules
+    quotas: [{name: team, queues: [$queue], enqueue_rate: 5}]
+  when:
+    - {do: enqueue_all, count: 1006, task: {}, ok: {task_ids: !size 1006, error: null}}
+  then:
+    - {do: queue.get, queue: $queue, ok: {stats: {enqueued_total: 1006}}}

@@ -24,7 +24,7 @@ export function lacksRoom(error: PenstockError): boolean {
 export function outcomeOf(error: unknown): 'rejected' | 'unsent' | 'unknown' {
   if (!(error instanceof PenstockError) || error.message.endsWith('the outcome is unknown')) return 'unknown';
   // Fewer tasks would wait as long for a busy broker.
-  if (isRefusedForNow(error) && !lacksRoom(error)) return 'unsent';
+  if (isRefusedForNow(error) && !lacksRoom(error) && error.limit !== 'quota.enqueue_rate') return 'unsent';
   if (rejections.has(error.code)) return 'rejected';
   return error.code === 'UNAUTHENTICATED' || error.message.includes('nothing was sent') ? 'unsent' : 'unknown';
 }
