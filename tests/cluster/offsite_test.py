@@ -159,7 +159,9 @@ class Directory(OffsiteCase):
         self.restore_into("a", "backups/default", "--backup", "1")
         with locked(self.folder / "backups/default"):
             self.start_standalone("a")
-            until("the copy does not count", lambda: "no backup has an off-site" in self.cluster.penstock("status").stdout)
+            until(
+                "the copy does not count", lambda: "no backup has an off-site" in self.cluster.penstock("status").stdout
+            )
             self.assertIn("rolled back", self.shell(self.PUSH, code=1))
         self.assertIn("rolled back", self.shell("penstock-offsite restore offsite: --data-dir b", code=1))
         self.shell("penstock-offsite pull offsite: pulled", PENSTOCK_OFFSITE_BACKUP=purged)

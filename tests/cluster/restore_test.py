@@ -151,7 +151,10 @@ class InDepth(PartitionedCase):
         self.restore_into("a/partitions/1", "backups-a/default@1", "--backup", "1")
         cluster.start()
         self.ok("cluster", "resume", "--accept-loss")
-        until("a third backup is complete", lambda: len(list(cluster.folder.glob("backups-?/default/manifests/*[0-9]"))) > 2)
+        until(
+            "a third backup is complete",
+            lambda: len(list(cluster.folder.glob("backups-?/default/manifests/*[0-9]"))) > 2,
+        )
         self.lead("b")
         self.create("--keep", "1")
         self.assertEqual([len(self.listed("--partition", number)) for number in "01"], [1, 1])

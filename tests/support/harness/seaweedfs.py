@@ -15,7 +15,7 @@ PORTS = [f"-{server}.port{kind}" for server in ("s3", "master", "volume", "filer
 
 @contextlib.contextmanager
 def seaweedfs(directory: Path, first_port: int, bucket: str, access_key: str, secret_key: str) -> Iterator[str]:
-    """Yields the S3 endpoint. The key can only use the objects of the bucket. The server uses eight consecutive ports."""
+    """Yields the S3 endpoint. The key is limited to the bucket. The server uses eight consecutive ports."""
     conda_env = Path(__file__).parents[1] / "conda_env"
     programs = subprocess.check_output([conda_env, "seaweedfs", "seaweedfs=4.18"], text=True).strip()
     directory.mkdir()
