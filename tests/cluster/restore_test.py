@@ -367,7 +367,8 @@ class Standalone(BackupCase):
         self.restored("backups")
         self.cluster.data("restored").rename(self.cluster.data("a"))
         self.start_standalone("a")
-        self.has(task)
+        # The restored broker repeats the compaction, and reopens its store for it.
+        until("the task is there", lambda: self.cluster.penstock("task", "get", task).returncode == 0)
 
     def test_the_schedule_replaces_a_corrupt_backup(self):
         self.start_standalone("a")
