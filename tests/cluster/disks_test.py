@@ -33,6 +33,10 @@ class DisksCase(StatusCase):
             task = until("a task is enqueued", lambda: self.try_enqueue(queue).stdout.strip())
         return task
 
+    def await_compaction(self, name):
+        """A leader hands over before it finishes one."""
+        until(f"{name} has compacted", lambda: "compaction finished" in self.cluster.log(name))
+
     def await_rejection(self, words):
         until(f"enqueues fail with '{words}'", lambda: words in self.try_enqueue().stderr)
 
@@ -87,7 +91,9 @@ class SmallDisks(DisksCase):
         cluster = self.make(*PATIENT, *SMALL_FILES, *options, brokers=brokers)
         for name, size in sizes.items():
             cluster.data(name).mkdir()
-            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=700", "tmpfs", cluster.data(name)], check=True)
+            subprocess.run(
+                ["mount", "-t", "tmpfs", "-o", f"size={size},mode=700", "tmpfs", cluster.data(name)], check=True
+            )
             self.addCleanup(subprocess.run, ["umount", "--lazy", cluster.data(name)], check=True)
         cluster.start()
         cluster.begin()
@@ -95,27 +101,29 @@ class SmallDisks(DisksCase):
         return cluster
 
     def test_an_outdated_store_is_discarded_only_if_enough_others_are_in_sync(self):
-        cluster = self.begin_on({"c": "130m"})
-        self.fill(75)
+        cluster = self.begin_on({"c": "215m"})
+        self.fill(130)
         self.await_status(0)
         cluster.end("c", how=signal.SIGTERM)
         task = self.fill(3)
         self.ok("storage", "compact")
-        until("a has compacted", lambda: "compaction finished" in cluster.log("a"))
+        self.await_compaction("a")
         self.lead("a")
         cluster.end("b")
         cluster.start("c")
         self.await_status(1, "fewer than 2 other brokers are in sync", "penstock cluster copies 1")
+        self.assertRegex(cluster.penstock("storage", "status").stdout, "blocked.*it is not replicating")
         self.assertNotIn(DISCARDS, cluster.log("c"))
         cluster.start("b")
         self.await_status(0)
         self.assertEqual(cluster.log("c").count(DISCARDS), 1)
+        self.await_compaction("c")
         self.lead("c")
         self.has(task)
 
     def test_the_second_of_two_brokers_returns_when_one_store_fits(self):
-        cluster = self.begin_on({"b": "130m"}, brokers=2)
-        self.fill(75)
+        cluster = self.begin_on({"b": "215m"}, brokers=2)
+        self.fill(130)
         cluster.end("b", how=signal.SIGTERM)
         until("one replica is enough", lambda: cluster.penstock("cluster", "copies", "1").returncode == 0)
         task = self.fill(3)
@@ -126,11 +134,12 @@ class SmallDisks(DisksCase):
         self.has(task)
 
     def test_a_corrupt_store_is_repaired_when_one_store_fits(self):
-        cluster = self.begin_on({"c": "130m"})
-        task = self.fill(78)
+        cluster = self.begin_on({"c": "215m"})
+        task = self.fill(130)
         self.await_status(0)
         with open(max((cluster.data("c") / "db").glob("*.sst"), key=lambda path: path.stat().st_size), "r+b") as table:
             table.write(b"rot")
+        self.assertNotIn(DISCARDS, cluster.log("c"))
         cluster.send("c", signal.SIGUSR1)
         until("c has made room", lambda: DISCARDS in cluster.log("c"))
         self.await_status(0)
@@ -147,6 +156,7 @@ class SmallDisks(DisksCase):
         self.ok("storage", "compact")
         self.await_status(0)
         self.assertIn(DISCARDS, cluster.log("c"))
+        self.await_compaction("c")
         self.lead("c")
         self.has(task)
 

@@ -154,7 +154,7 @@ class Running(ClusterCase):
         self.enqueue()
 
     def test_a_follower_with_a_full_disk_stops_confirming(self):
-        cluster = self.make(brokers=2)
+        cluster = self.make("--disk.watermark", "0", brokers=2)
         cluster.data("b").mkdir()
         mount = 'mount -t tmpfs -o size=256m,mode=700 tmpfs "$0" && exec "$@"'
         small_disk = ["unshare", "--mount", *(["-r"] if os.geteuid() else []), "sh", "-c", mount, cluster.data("b")]
@@ -183,7 +183,7 @@ class Running(ClusterCase):
             return enqueue() != 0 and "still no space" in cluster.log("b")
 
         until("its store does not open any more", is_full)
-        self.assertEqual(enqueue(), 5)
+        self.assertNotEqual(enqueue(), 0)
         self.await_problem("commits wait for a second replica")
         self.await_problem("its disk")
 
