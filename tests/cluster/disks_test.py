@@ -153,10 +153,8 @@ class SmallDisks(DisksCase):
         self.fill(110)
         self.await_status(1, "broker c has stopped replicating, because its disk is full", "store is larger than")
         self.ok("queue", "purge", "q", "--yes")
-        self.ok("storage", "compact")
         self.await_status(0)
         self.assertIn(DISCARDS, cluster.log("c"))
-        self.await_compaction("c")
         self.lead("c")
         self.has(task)
 
