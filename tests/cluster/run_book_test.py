@@ -183,7 +183,7 @@ class Running(ClusterCase):
             return enqueue() != 0 and "still no space" in cluster.log("b")
 
         until("its store does not open any more", is_full)
-        self.assertNotEqual(enqueue(), 0)
+        self.assertIn(enqueue(), (1, 5), "rejected for disk space, or unavailable")
         self.await_problem("commits wait for a second replica")
         self.await_problem("its disk")
 
