@@ -618,7 +618,7 @@ complete -c penstock -n "__penstock_at ' bulk retry'" -l wait -d 'Show progress 
 complete -c penstock -n "__penstock_at ' bulk retry'" -l detach -d 'Print the job ID and exit while the job runs on the broker'
 complete -c penstock -n "__penstock_at ' bulk delete'" -l state -x -a 'scheduled available retryable blocked dead cancelled completed' -d 'Filter by state (repeatable or comma-separated)'
 complete -c penstock -n "__penstock_at ' bulk delete'" -l all-states -d 'Match every state except running, including completed'
-complete -c penstock -n "__penstock_at ' bulk delete'" -s q -l queue -x -a '(__penstock_names queue)' -d 'Filter by queue'
+complete -c penstock -n "__penstock_at ' bulk delete'" -s q -l queue -x -a '(__penstock_names queue)' -d 'Filter by queue [with --tag: all queues]'
 complete -c penstock -n "__penstock_at ' bulk delete'" -l type -x -a '(__penstock_names type)' -d 'Filter by task type'
 complete -c penstock -n "__penstock_at ' bulk delete'" -l tag -x -d 'Filter by tag'
 complete -c penstock -n "__penstock_at ' bulk delete'" -l unique-key -x -d 'Filter by unique key'
