@@ -8,6 +8,7 @@
 #include <system_error>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/time/time.h"
 #include "broker/cluster/wire.h"
 #include "broker/storage/disk/retained_logs.h"
@@ -112,6 +113,18 @@ absl::StatusOr<ClusterRecord> ClusterFolder::ReadRecord() const {
 
 absl::Status ClusterFolder::WriteRecord(const ClusterRecord& record) const {
   return ReplaceFile(rocksdb::Env::Default(), path_, "RECORD", EncodeRecordWithChecksum(record));
+}
+
+absl::StatusOr<uint64_t> ClusterFolder::ReadEtcdId() const {
+  ASSIGN_OR_RETURN(const bool exists, FileExists(path_ + "/ETCD"));
+  if (!exists) return 0;
+  ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path_ + "/ETCD"));
+  uint64_t id = 0;
+  return absl::SimpleAtoi(text, &id) ? id : 0;
+}
+
+absl::Status ClusterFolder::WriteEtcdId(uint64_t id) const {
+  return ReplaceFile(rocksdb::Env::Default(), path_, "ETCD", fmt::format("{}\n", id));
 }
 
 absl::Status ClusterFolder::BeginCopy() const {

@@ -15,6 +15,7 @@ namespace penstock::broker {
 //
 //   log/       log_files.h
 //   RECORD     an older record of the cluster that the data belong to: it names the brokers when etcd cannot
+//   ETCD       the id of the etcd cluster that this broker last used
 //   incoming/  a copy of the leader's store that is not whole yet
 //   complete/  the same once it is; it replaces db/ when the store is opened next
 //   repaired/, reset/  like complete/; see Replacement
@@ -57,6 +58,10 @@ class ClusterFolder {
   uint64_t LogBytes() const;
   // Whether Prepare will replace or delete the store.
   absl::StatusOr<bool> HasCompleteCopy() const;
+
+  // 0: unknown.
+  absl::StatusOr<uint64_t> ReadEtcdId() const;
+  absl::Status WriteEtcdId(uint64_t id) const;
 
   absl::Status MarkCorrupt(const std::string& cause) const;
   // The cause; absent if the store is not marked.

@@ -55,12 +55,13 @@ std::optional<RecordAnswer> AnswerOf(const RecordRequest& request, const etcd::p
 
 }  // namespace
 
-EtcdClient::EtcdClient(const ClusterOptions& options, uint8_t partition, std::function<void(RecordAnswer)> on_answer)
+EtcdClient::EtcdClient(const ClusterOptions& options, uint8_t partition, uint64_t last_cluster_id,
+                       std::function<void(RecordAnswer)> on_answer)
     : options_(options),
       key_(fmt::format("/penstock/{}/{}", options.name, partition)),
       on_answer_(std::move(on_answer)),
       members_(etcd::Connect(options)),
-      selector_(std::make_unique<etcd::Selector>(options, key_, [this] { OnSelected(); })) {}
+      selector_(std::make_unique<etcd::Selector>(options, key_, last_cluster_id, [this] { OnSelected(); })) {}
 
 EtcdClient::~EtcdClient() {
   {
@@ -106,6 +107,7 @@ absl::Status EtcdClient::CheckOrigin(const Call& call, uint64_t cluster_id, cons
   MutexLock lock(mu_);
   if (stopping_) return absl::CancelledError();
   if (selector_->Accepts(cluster_id, answer.revision != 0 && answer.record.halt == Halt::kNone)) {
+    figures_.cluster_id = cluster_id;
     return absl::OkStatus();
   }
   const bool is_starting = !has_selection_ && (!ignored_poll_ || members_.size() == 1);

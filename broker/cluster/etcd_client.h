@@ -38,6 +38,7 @@ struct EtcdFigures {
   std::string error;               // of the last request, if it has failed
   std::string rejection;           // cause and remedy, if etcd runs but has rejected requests since its last answer
   std::string ignored_address;     // since the last answer, it has responded for an etcd cluster that is not selected
+  uint64_t cluster_id = 0;         // of the last response that counted
   bool compaction_denied = false;  // and nobody else has compacted etcd since
 };
 
@@ -47,7 +48,9 @@ struct EtcdFigures {
 class EtcdClient {
  public:
   // `on_answer` is called on a thread of gRPC, for the requests that are answered. REQUIRES: the options are valid.
-  EtcdClient(const ClusterOptions& options, uint8_t partition, std::function<void(RecordAnswer)> on_answer);
+  // `last_cluster_id` is EtcdFigures::cluster_id from before a restart, or 0.
+  EtcdClient(const ClusterOptions& options, uint8_t partition, uint64_t last_cluster_id,
+             std::function<void(RecordAnswer)> on_answer);
   // Waits for the calls that it cancels.
   ~EtcdClient();
 

@@ -27,8 +27,8 @@ constexpr absl::Duration kLeaderSilence = absl::Milliseconds(1'500);
 
 class BlockingEtcd {
  public:
-  BlockingEtcd(const ClusterOptions& options, uint8_t partition)
-      : client_(options, partition, [this](RecordAnswer answer) {
+  BlockingEtcd(const ClusterOptions& options, uint8_t partition, uint64_t last_cluster_id)
+      : client_(options, partition, last_cluster_id, [this](RecordAnswer answer) {
           MutexLock lock(mu_);
           if (answer.number > answer_.number) answer_ = std::move(answer);
           answered_.Signal();
@@ -88,7 +88,8 @@ absl::StatusOr<uint64_t> EndCluster(const LeaveRequest& request, const DataDir& 
         "cluster.etcd is not set, so the other brokers cannot be prevented from serving the same tasks. Run the "
         "command with the broker's configuration (--config); if etcd is permanently lost, add --ignore-etcd");
   }
-  BlockingEtcd etcd(request.cluster, partition);
+  ASSIGN_OR_RETURN(const uint64_t last_cluster_id, ClusterFolder(data).ReadEtcdId());
+  BlockingEtcd etcd(request.cluster, partition, last_cluster_id);
   ASSIGN_OR_RETURN(const RecordAnswer found, etcd.Transact());
   const ClusterRecord& record = found.revision == 0 ? noted : found.record;
   const uint64_t self = NameHash(data.instance());

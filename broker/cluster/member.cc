@@ -80,7 +80,8 @@ absl::Status Member::Open() {
   setup_.integrity.ResetGate();
   peers_.emplace(card_, *replica_, rules.failover_after,
                  [this](uint64_t stream, wire::FromLeader message) { setup_.link.Send(stream, std::move(message)); });
-  etcd_.emplace(options, setup_.partition, [this](RecordAnswer answer) {
+  ASSIGN_OR_RETURN(etcd_id_, folder_.ReadEtcdId());
+  etcd_.emplace(options, setup_.partition, etcd_id_, [this](RecordAnswer answer) {
     Post([this, answer = std::move(answer)] {
       const auto before = replica_->watch().found().version();
       replica_->OnAnswer(answer, Elapsed());
@@ -250,9 +251,15 @@ absl::Status Member::Turn() {
   }
   RETURN_IF_ERROR(reopen_schedule_->Tend(now));
   const std::vector<std::function<void()>> ended = steering_->TakeEnded(now);
+  if (now >= publish_at_) RETURN_IF_ERROR(RememberEtcd());
   if (now >= publish_at_ || !ended.empty()) Publish(now);
   for (const auto& tell : ended) tell();
   return log.failure();
+}
+
+absl::Status Member::RememberEtcd() {
+  const uint64_t id = etcd_->figures().cluster_id;
+  return id == 0 || std::exchange(etcd_id_, id) == id ? absl::OkStatus() : folder_.WriteEtcdId(id);
 }
 
 absl::Status Member::TrimLog(Span now) {

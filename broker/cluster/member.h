@@ -100,6 +100,7 @@ class Member {
   absl::Status TendTerm(Span now);
   // REQUIRES: the replica leads and does not wait, and no engine runs.
   absl::Status StepAside(const repair::TermPlan& plan, Span now);
+  absl::Status RememberEtcd();
   absl::Status TrimLog(Span now);
   // The store may get the commits up to this sequence.
   uint64_t Applicable() const;
@@ -138,6 +139,7 @@ class Member {
   std::optional<Belonging> belonging_;
   std::optional<Replica> replica_;
   std::optional<Peers> peers_;
+  uint64_t etcd_id_ = 0;  // as stored in the folder
   std::optional<EtcdClient> etcd_;
   std::optional<Uplink> uplink_;
   std::optional<MemberParts> parts_;

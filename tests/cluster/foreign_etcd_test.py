@@ -129,6 +129,14 @@ class InDepth(ForeignCase):
         self.ok("cluster", "rebuild")
         self.has(*tasks)
 
+    def test_a_restarted_broker_keeps_its_etcd_after_that_has_shrunk_to_one_member(self):
+        cluster = self.begin(members=3)
+        task = self.enqueue()
+        cluster.end()
+        self.restart("etcd-a", "--force-new-cluster")
+        cluster.start(*cluster.brokers)
+        self.has(task, self.enqueue())
+
     def test_a_new_broker_cannot_bootstrap_in_a_stray_member(self):
         cluster = self.begin(*PATIENT, members=3)
         self.start_stray()

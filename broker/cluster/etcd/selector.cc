@@ -19,8 +19,8 @@ constexpr int kSamplesOfSingleAddress = 8;
 
 }  // namespace
 
-Selector::Selector(const ClusterOptions& options, std::string key, std::function<void()> on_change)
-    : key_(std::move(key)), on_change_(std::move(on_change)), endpoints_(Connect(options)) {}
+Selector::Selector(const ClusterOptions& options, std::string key, uint64_t last_used, std::function<void()> on_change)
+    : key_(std::move(key)), last_used_(last_used), on_change_(std::move(on_change)), endpoints_(Connect(options)) {}
 
 Selector::~Selector() {
   {
@@ -128,6 +128,7 @@ std::optional<uint64_t> Selector::OnlyCandidate() const {
   for (const std::optional<Vote>& vote : votes_) {
     if (!vote) continue;
     if (selected_ == vote->cluster_id) return std::nullopt;
+    if (!selected_ && last_used_ != 0 && vote->cluster_id == last_used_) return last_used_;
     if (vote->record_version && 2 * vote->members > votes_.size()) candidates.insert(vote->cluster_id);
   }
   return candidates.size() == 1 ? std::optional(*candidates.begin()) : std::nullopt;

@@ -17,13 +17,15 @@ namespace penstock::broker::etcd {
 // Decides which etcd cluster is the broker's, because a member that lost its disk can return as a cluster of its own.
 // It surveys all addresses of cluster.etcd at the first response, and again whenever a response casts doubt.
 //
-// The cluster that responds at most addresses is selected. Without such a majority the selection stands, unless that
-// cluster is silent and exactly one other has both the record and enough members to serve most addresses. A single
-// address may be a load balancer, so it is sampled over several connections, and the newest record wins. Thread-safe.
+// The cluster that responds at most addresses is selected. Without such a majority the selection stands, also across
+// restarts, unless that cluster is silent and exactly one other has both the record and enough members to serve most
+// addresses. A single address may be a load balancer, so it is sampled over several connections, and the newest record
+// wins. Thread-safe.
 class Selector {
  public:
   // `key` is the record's. `on_change` runs on a gRPC thread after another cluster has been selected.
-  Selector(const ClusterOptions& options, std::string key, std::function<void()> on_change);
+  // `last_used` is the cluster id from before a restart, or 0.
+  Selector(const ClusterOptions& options, std::string key, uint64_t last_used, std::function<void()> on_change);
   // Waits for the calls that it cancels.
   ~Selector();
 
@@ -50,6 +52,7 @@ class Selector {
   std::optional<uint64_t> OnlyCandidate() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
   const std::string key_;
+  const uint64_t last_used_;
   const std::function<void()> on_change_;
   std::vector<std::unique_ptr<Endpoint>> endpoints_;  // constant until stopping_
 
