@@ -443,7 +443,8 @@ void BackupKeeper::RecordSuccess(const v1::Backup& backup, absl::Duration took) 
 
 void BackupKeeper::StartBackup(Request request, bool complete, Done<v1::CreateBackupResponse> done) {
   const auto finish = [this, request, done = std::move(done)](const absl::StatusOr<v1::CreateBackupResponse>& made) {
-    made.ok() && in_cluster_&& request.keep > 0 ? RotateCluster(request, *made, 0, done) : done(made);
+    if (!made.ok() || !in_cluster_ || request.keep == 0) return done(made);
+    RotateCluster(request, *made, 0, done);
   };
   Answer<v1::CreateBackupResponse>(finish, [this, request = std::move(request), complete] {
     const absl::Duration start = ElapsedNow();
@@ -481,6 +482,8 @@ void BackupKeeper::RotateCluster(const Request& request, const v1::CreateBackupR
                                  const Done<v1::CreateBackupResponse>& done) {
   if (part == std::max(made.parts_size(), 1)) return done(made);
   BackupKeeper& keeper = *replicas()[static_cast<size_t>(part)].keeper;
+  // A backup of a corrupt store must not displace older ones.
+  if (keeper.is_corrupt_()) return RotateCluster(request, made, part + 1, done);
   ClusterRotation rotate;
   {
     MutexLock lock(keeper.mu_);

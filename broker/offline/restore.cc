@@ -161,7 +161,7 @@ class Restore {
     return absl::FailedPreconditionError(fmt::format(
         "backup {0} has commits that a later recovery rolled back, and {1} has no complete backup from after it. Use "
         "a newer backup of another broker, or repeat that recovery with --until {2}. To restore the rolled-back "
-        "state, add --backup {0}",
+        "state, for example because that recovery was only a test, add --backup {0}",
         backup.id, repository_.path(), history.recovered_sequence()));
   }
 
