@@ -102,9 +102,10 @@ TEST(DestinationTest, EveryMethodNamesWhatItIsAboutOrHasARule) {
     }
   }
   // The audit and the health of sources are in partition 0. The empty requests of the others name no queue.
-  EXPECT_THAT(of_partition_0,
-              ElementsAre("AcknowledgeGaps", "DeleteSource", "EnqueueMany", "FollowAudit", "GetDemand", "Lease",
-                          "ListAuditEntries", "ListSources", "ReportSource", "WaitTasks", "Work"));
+  // Partition 0 rejects a bulk job without a queue.
+  EXPECT_THAT(of_partition_0, ElementsAre("AcknowledgeGaps", "DeleteSource", "EnqueueMany", "FollowAudit", "GetDemand",
+                                          "Lease", "ListAuditEntries", "ListSources", "ReportSource", "StartBulkJob",
+                                          "StartSelectedBulkJob", "WaitTasks", "Work"));
 }
 
 TEST(MergingTest, EveryFanOutKeepsTheDataOfItsPartitions) {
