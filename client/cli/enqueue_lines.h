@@ -10,9 +10,8 @@
 
 namespace penstock::cli {
 
-// Enqueues a task for every line of standard input that is not empty: like `model`, with the line as its payload. Many
-// are on their way at a time. Exit code: 0 all are enqueued, 7 some are not, otherwise what the failure says. A failure
-// that would be every later task's too ends it.
+// Enqueues a task like `model` for each non-empty line of standard input, in order, and stops at the first line that
+// cannot be stored. Returns 0 if all lines are stored, 7 if some are, and otherwise the failure's exit code.
 absl::StatusOr<int> EnqueueLines(CommandContext& context, const NewTask& model);
 
 // The same in one call: all lines become tasks, or none does. At most 10,000. `request_id` may be empty.
