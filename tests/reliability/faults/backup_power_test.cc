@@ -65,8 +65,9 @@ Cut CutBackup(uint64_t nth, uint64_t seed) {
   broker.Kill();
   plan.Lift();
   plan.LoseUnsynced(backups, seed);
-  cut.wrong = RestoreAndJudge(backups, {"--backup", "1"}, folder / "first", first);
-  if (cut.wrong.empty() && made) cut.wrong = RestoreAndJudge(backups, {}, folder / "second", memory);
+  // In this order, because restoring the first backup rolls back the second.
+  if (made) cut.wrong = RestoreAndJudge(backups, {}, folder / "second", memory);
+  if (cut.wrong.empty()) cut.wrong = RestoreAndJudge(backups, {"--backup", "1"}, folder / "first", first);
   return cut;
 }
 
