@@ -12,9 +12,9 @@ namespace penstock {
 
 // An access token, or a function that returns the current one. With a function, the string is empty.
 //
-// The function runs on a background thread, one invocation at a time, and its value is reused for up to 1 s. An error
-// or an exception fails the waiting calls with Unauthenticated. Destroying the client or worker waits for an invocation
-// in progress.
+// The function runs on a background thread, one invocation at a time, and its value is reused until it nears its
+// expiry. An error or an exception fails the waiting calls with Unauthenticated. Destroying the client or worker waits
+// for an invocation in progress.
 class AccessToken : public std::string {
  public:
   using Function = std::function<absl::StatusOr<std::string>()>;

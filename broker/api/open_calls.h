@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_API_OPEN_CALLS_H_
 #define PENSTOCK_BROKER_API_OPEN_CALLS_H_
 
+#include <cstdint>
 #include <memory>
 #include <vector>
 

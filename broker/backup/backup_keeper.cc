@@ -263,7 +263,7 @@ absl::Status BackupKeeper::UpdateFreshness(const BackupHistory& history) {
   // Another installation's backups protect nothing.
   const bool is_own = CheckOwner(kDefaultFolder).ok();
   backup::Freshness freshness =
-      backup::ReadFreshness(options_.dir, options_.offsite_max_age, [&, &live = live_](const std::string& name) {
+      backup::ReadFreshness(options_.dir, options_.offsite_max_age, [&, live = live_](const std::string& name) {
         if (!is_own) return backup::Standing::kSuperseded;
         // A backup may be gone while its off-site copy remains.
         return std::max(worst[name], live.StandingOf(backup::CommitInName(name), history));

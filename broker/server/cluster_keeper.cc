@@ -203,7 +203,7 @@ void ClusterKeeper::Do(const v1::GetClusterRequest& request, Done done) {
     MutexLock lock(mu_);
     if (member_ != nullptr) cluster = member_->status();
   }
-  done(std::move(cluster));
+  done(cluster);
 }
 
 void ClusterKeeper::Do(const v1::BeginClusterRequest& request, Done done) {
