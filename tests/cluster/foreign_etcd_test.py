@@ -132,7 +132,11 @@ class InDepth(ForeignCase):
     def test_a_restarted_broker_keeps_its_etcd_after_that_has_shrunk_to_one_member(self):
         cluster = self.begin(members=3)
         task = self.enqueue()
-        cluster.end()
+        cluster.end(*cluster.brokers)
+        # etcd-a keeps only the entries that it has recorded as committed, which it does with a later entry.
+        for _ in range(2):
+            self.etcdctl("put", "padding", "x")
+        cluster.end(*cluster.members)
         self.restart("etcd-a", "--force-new-cluster")
         cluster.start(*cluster.brokers)
         self.has(task, self.enqueue())
