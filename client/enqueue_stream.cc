@@ -18,7 +18,7 @@
 #include "common/grpc/grpc_threads.h"
 #include "common/logging.h"
 #include "common/random.h"
-#include "common/token_expiry.h"
+#include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
 #include "google/protobuf/io/coded_stream.h"

@@ -1,7 +1,6 @@
 #include "common/status_details.h"
 
 #include "common/text.h"
-#include "common/token_expiry.h"
 #include "common/utf8.h"
 #include "common/version.h"
 #include "fmt/format.h"

@@ -51,6 +51,11 @@ absl::Status RowRejected(std::string_view message);
 // SCHEDULE_DECLARED.
 absl::Status ScheduleDeclared(std::string_view message);
 
+// UNAVAILABLE of a stream or wait that has outlived its token. Its ErrorInfo detail has the reason TOKEN_EXPIRED. The
+// broker is healthy, so a client reconnects to it with a new token.
+absl::Status EndedByTokenExpiry();
+bool IsEndedByTokenExpiry(const absl::Status& status);
+
 // The field that InvalidField named, or empty.
 std::string FieldOf(const absl::Status& status);
 // The limit that LimitReached or FieldOverLimit named, or empty.

@@ -13,7 +13,6 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
-#include "common/token_expiry.h"
 #include "fmt/format.h"
 #include "worker/frame_convert.h"
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "common/clock.h"
-#include "common/token_expiry.h"
+#include "common/status_details.h"
 
 namespace penstock::broker {
 
