@@ -77,15 +77,6 @@ class ForeignCase(StatusCase):
         for name in self.cluster.brokers:
             self.assertNotIn("cluster rebuild", self.cluster.log(name))
 
-    def await_verdict(self, name):
-        """Returns the broker's problem, once it has judged the only member that responds."""
-
-        def verdict():
-            problems = self.cluster.view(name).get("problems", [])
-            return next((one for one in problems if IGNORED in one or "penstock cluster" in one[-25:]), None)
-
-        return until(f"{name} has judged etcd", verdict)
-
 
 class Basics(ForeignCase):
     def test_running_and_starting_brokers_ignore_an_empty_member(self):
@@ -95,7 +86,7 @@ class Basics(ForeignCase):
         cluster.end("etcd-b", "etcd-c")
         self.restart("c")
         for name in cluster.brokers:
-            self.assertIn(f"{self.etcd_address()} {IGNORED}", self.await_verdict(name))
+            self.await_problem(f"{self.etcd_address()} {IGNORED}", at=name)
         self.assert_nothing_to_recover()
 
         cluster.start("etcd-b", "etcd-c")
@@ -115,7 +106,7 @@ class InDepth(ForeignCase):
         self.start_stray(snapshot)
         cluster.start(*cluster.brokers)
         for name in cluster.brokers:
-            self.assertIn(IGNORED, self.await_verdict(name))
+            self.await_problem(IGNORED, at=name)
         cluster.start("etcd-b", "etcd-c")
         tasks.append(self.enqueue())
         self.assert_nothing_to_recover()
