@@ -93,7 +93,7 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
     request.until = *until;
   }
   if (!flags.logs.empty()) {
-    request.logs.push_back(flags.logs);
+    request.logs = flags.logs;
     if (!request.until) request.until = RestoreUntil();
   }
   ASSIGN_OR_RETURN(const RestoreReport report, RestoreBackup(request, CoreOptions()));

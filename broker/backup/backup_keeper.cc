@@ -341,6 +341,7 @@ void BackupKeeper::Inspect() {
   MutexLock lock(mu_);
   figures_.obstacle = obstacle;
   figures_.corrupt = std::move(corrupt);
+  figures_.epoch = live_.commit.epoch;
   // Converted once, so that the age does not follow later changes of the clock.
   if (std::exchange(newest_time_, newest.create_time) == newest.create_time) return;
   figures_.last_success = ElapsedNow() - std::max(WallNow() - newest.create_time, absl::ZeroDuration());

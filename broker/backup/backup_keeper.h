@@ -50,6 +50,7 @@ struct BackupFigures {
   bool running = false;
   backup::Freshness freshness;  // only in partition 0
   std::vector<CorruptBackup> corrupt;
+  uint64_t epoch = 0;  // of the data with which the backups were compared
 };
 
 // Makes backups of the running store, one after the other, on a thread of its own: neither the engine nor the edge

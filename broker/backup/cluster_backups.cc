@@ -131,10 +131,12 @@ void ClusterBackups::Refresh(const ClusterRecord& record) {
       corrupt.clear();
       for (const auto& one : response->corrupt())
         corrupt.push_back({one.folder(), one.id(), one.create_seconds(), broker});
+      // A replica that has not caught up with a recovery still takes its backups for current.
+      if (local_->HasRecovered(response->epoch(), epoch)) return;
       const absl::Duration age =
           response->has_newest() ? absl::Microseconds(response->newest().age_micros()) : absl::InfiniteDuration();
       newest_[broker] = {ElapsedNow() - age,          response->newest().bytes(), response->complete_seconds(),
-                         response->offsite_seconds(), response->abandoned(),      epoch};
+                         response->offsite_seconds(), response->abandoned(),      response->epoch()};
     });
   }
   MutexLock lock(mu_);
@@ -276,10 +278,7 @@ absl::StatusOr<PeerResponse> ClusterBackups::Read(const PeerRequest& request) co
                                                    : local_->ReadCatalog(request.list().folder()));
     if (!request.for_rotation()) return response;
     ASSIGN_OR_RETURN(const auto worths, local_->ReadWorths(request.list().folder()));
-    for (const auto& [id, worth] : worths) {
-      if (worth == Worth::kSpare) response.add_spare_ids(id);
-      if (worth == Worth::kUnfinished) response.add_unfinished_ids(id);
-    }
+    for (const auto& [id, worth] : worths) (*response.mutable_worths())[id] = std::to_underlying(worth);
     return response;
   }
   const BackupFigures own = local_->figures();
@@ -296,6 +295,7 @@ absl::StatusOr<PeerResponse> ClusterBackups::Read(const PeerRequest& request) co
   response.set_complete_seconds(own.freshness.complete);
   response.set_offsite_seconds(own.freshness.offsite);
   response.set_abandoned(own.freshness.abandoned);
+  response.set_epoch(own.epoch);
   return response;
 }
 

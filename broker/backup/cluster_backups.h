@@ -55,7 +55,7 @@ class ClusterBackups final : public BackupDoor {
     int64_t complete = 0;  // as in Freshness
     int64_t offsite = 0;
     bool abandoned = false;
-    uint64_t epoch = 0;  // the cluster's, when the broker was asked
+    uint64_t epoch = 0;  // of its replica
   };
 
   void Post(Job job);

@@ -1,6 +1,7 @@
 #include "broker/backup/listing.h"
 
 #include <algorithm>
+#include <optional>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -18,11 +19,10 @@ namespace {
 // More than the clocks of brokers differ.
 constexpr int64_t kConcurrentSeconds = 3'600;
 
-Worth WorthOf(const v1::Backup& backup, const std::vector<Listing>& listings) {
-  const PeerResponse& holder = *std::ranges::find(listings, backup.broker(), &Listing::broker)->response;
-  if (std::ranges::contains(holder.unfinished_ids(), backup.backup_id())) return Worth::kUnfinished;
-  if (std::ranges::contains(holder.spare_ids(), backup.backup_id())) return Worth::kSpare;
-  return backup.name().empty() ? Worth::kSeparate : Worth::kComplete;
+std::optional<Worth> WorthOf(const v1::Backup& backup, const std::vector<Listing>& listings) {
+  const auto& worths = std::ranges::find(listings, backup.broker(), &Listing::broker)->response->worths();
+  const auto found = worths.find(backup.backup_id());
+  return found == worths.end() ? std::nullopt : std::optional(static_cast<Worth>(found->second));
 }
 
 }  // namespace
@@ -87,8 +87,8 @@ absl::StatusOr<std::vector<v1::Backup>> FindExpired(const std::vector<Listing>& 
     return std::tuple(backup.epoch(), backup.commit_sequence(), backup.create_time().seconds(), is_created(backup));
   };
   std::vector<v1::Backup> backups(merged.backups().begin(), merged.backups().end());
-  // The status reports unreadable backups until the operator deletes them.
-  std::erase_if(backups, [](const v1::Backup& backup) { return !backup.has_create_time(); });
+  // A backup of unknown worth, such as an unreadable one, neither counts nor expires.
+  std::erase_if(backups, [&](const v1::Backup& backup) { return !WorthOf(backup, listings); });
   if (std::ranges::none_of(backups, is_created)) return absl::AbortedError("the new backup is not listed");
   std::ranges::stable_sort(backups, {}, order);
   std::vector<Worth> worths;
@@ -98,7 +98,7 @@ absl::StatusOr<std::vector<v1::Backup>> FindExpired(const std::vector<Listing>& 
       return absl::AbortedError(fmt::format("broker {} has a newer backup", backup.broker()));
     }
     // An old backup with later commits belongs to an abandoned history.
-    worths.push_back(is_ahead ? Worth::kSpare : WorthOf(backup, listings));
+    worths.push_back(is_ahead ? Worth::kSpare : *WorthOf(backup, listings));
   }
   std::vector<v1::Backup> expired;
   for (const size_t index : SelectExpired(worths, keep)) expired.push_back(backups[index]);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "broker/storage/disk/backup_history.h"
 #include "broker/storage/disk/log_archive.h"
@@ -44,7 +45,8 @@ absl::StatusOr<std::vector<Worth>> ClassifyParts(const std::string& set, size_t 
     const std::string& name = backup.note.name;
     if (!name.empty() && !complete.contains(name)) {
       worths.push_back(Worth::kUnfinished);
-    } else if (!history.Contains(backup.note.applied) || BackupRepository::IsMarkedCorrupt(path, backup.id)) {
+    } else if (!history.Contains(backup.note.applied) || IsDiscarded(backup, backups, forks) ||
+               BackupRepository::IsMarkedCorrupt(path, backup.id)) {
       worths.push_back(Worth::kSpare);
     } else {
       worths.push_back(name.empty() ? Worth::kSeparate : Worth::kComplete);
@@ -68,10 +70,19 @@ absl::StatusOr<uint64_t> PruneParts(const std::string& set, size_t partition, Ba
 }
 
 absl::Status PruneLogs(const BackupRepository& repository) {
-  ASSIGN_OR_RETURN(const std::vector<HistoryFork> forks, ReadForks(repository.path()));
-  BackupHistory needed(forks);
+  ASSIGN_OR_RETURN(std::vector<HistoryFork> forks, ReadForks(repository.path()));
+  const std::vector<BackupSummary> backups = repository.List();
+  uint64_t last_epoch = UINT64_MAX;
+  // A replay never continues into the logs of a later restore, so those need a backup of their own.
+  for (const uint64_t epoch : repository.RestoreEpochs()) {
+    const auto is_later = [epoch](const BackupSummary& backup) { return backup.note.applied.epoch >= epoch; };
+    if (std::ranges::any_of(backups, is_later)) continue;
+    forks.push_back({epoch, 0, 0});
+    last_epoch = std::min(last_epoch, epoch - 1);
+  }
+  BackupHistory needed(std::move(forks), last_epoch);
   uint64_t oldest = UINT64_MAX;
-  for (const BackupSummary& backup : repository.List()) {
+  for (const BackupSummary& backup : backups) {
     oldest = std::min(oldest, backup.note.applied.sequence);
     // The logs of an abandoned history stay as long as its backups.
     if (!needed.Contains(backup.note.applied)) needed = BackupHistory();

@@ -11,7 +11,7 @@
 
 namespace penstock::broker::backup {
 
-// What a backup of one partition counts for in a rotation.
+// What a backup of one partition counts for in a rotation. Brokers exchange these numbers.
 enum class Worth : uint8_t {
   kComplete,
   kSeparate,    // created without a manifest

@@ -1,7 +1,6 @@
 #include "broker/backup/standing.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "broker/core/state/epochs.h"
 #include "common/clock.h"
@@ -32,9 +31,7 @@ absl::Status LiveData::RecordForks(const std::string& set, const std::vector<Bac
     const auto is_kept = [&](const BackupSummary& backup) { return history.Contains(backup.note.applied); };
     if (!std::ranges::all_of(backups, is_kept)) RETURN_IF_ERROR(WriteFork(set, start));
   }
-  // The original is still running, so that restore was a test.
-  ASSIGN_OR_RETURN(const std::optional<LastRestore> last, ReadLastRestore(set));
-  return last && commit.epoch != 0 && commit.epoch < last->fork.epoch ? DropLastRestore(set) : absl::OkStatus();
+  return absl::OkStatus();
 }
 
 }  // namespace penstock::broker::backup

@@ -117,9 +117,9 @@ class Restore {
   absl::Status ChooseHistory(std::vector<BackupSummary>* candidates) {
     ASSIGN_OR_RETURN(std::vector<HistoryFork> forks, ReadForks(repository_.path()));
     Applied logged;
-    for (const std::string& folder : request_.logs) {
-      ASSIGN_OR_RETURN(logged, LastLoggedCommit(folder));
-      ASSIGN_OR_RETURN(const std::vector<HistoryFork> own, ReadForks(folder + "/.."));
+    if (!request_.logs.empty()) {
+      ASSIGN_OR_RETURN(logged, LastLoggedCommit(request_.logs));
+      ASSIGN_OR_RETURN(const std::vector<HistoryFork> own, ReadForks(request_.logs + "/.."));
       forks.append_range(own);
     }
     if (logged.sequence == 0) logged = LastStoredCommit();
@@ -135,13 +135,17 @@ class Restore {
       history_ = BackupHistory(forks, logged.epoch);
     } else if (request_.logs.empty() && request_.until && request_.until->time) {
       history_ = BackupHistory();  // whichever was live at that time
+      return absl::OkStatus();
     }
     if (by_id_) {
       if (!history_.Contains(first.note.applied)) history_ = BackupHistory(forks, first.note.applied.epoch);
       return absl::OkStatus();
     }
-    if (request_.logs.empty() && !HasTarget()) return RejectAbandoned(first, std::move(forks));
-    std::erase_if(*candidates, [&](const BackupSummary& backup) { return !history_.Contains(backup.note.applied); });
+    const std::vector<BackupSummary> set = repository_.List();
+    if (request_.logs.empty() && !HasTarget()) return RejectAbandoned(first, IsDiscarded(first, set, forks));
+    std::erase_if(*candidates, [&](const BackupSummary& backup) {
+      return !history_.Contains(backup.note.applied) || IsDiscarded(backup, set, forks);
+    });
     if (!candidates->empty()) return absl::OkStatus();
     return absl::NotFoundError(fmt::format(
         "the suitable backups in {} have commits that a recovery rolled back; use another backup set, or add --backup "
@@ -149,30 +153,25 @@ class Restore {
         repository_.path()));
   }
 
-  absl::Status RejectAbandoned(const BackupSummary& backup, std::vector<HistoryFork> forks) const {
-    // The broker of the last restore may have been lost before it could record its fork.
-    ASSIGN_OR_RETURN(const std::optional<LastRestore> last, ReadLastRestore(repository_.path()));
-    const BackupSummary newest = repository_.List().back();
-    if (last && last->newest_id == newest.id && last->newest_sequence == newest.note.applied.sequence) {
-      forks.push_back(last->fork);
+  absl::Status RejectAbandoned(const BackupSummary& backup, bool is_discarded) const {
+    if (is_discarded) {
+      return absl::FailedPreconditionError(
+          fmt::format("backup {} belongs to a recovery that was discarded, and {} has no later complete backup; choose "
+                      "one with --backup ID",
+                      backup.id, repository_.path()));
     }
-    const BackupHistory history(std::move(forks));
-    if (history.Contains(backup.note.applied)) return absl::OkStatus();
+    if (history_.Contains(backup.note.applied)) return absl::OkStatus();
     return absl::FailedPreconditionError(fmt::format(
         "backup {0} has commits that a later recovery rolled back, and {1} has no complete backup from after it. Use "
         "a newer backup of another broker, or repeat that recovery with --until {2}. To restore the rolled-back "
         "state, for example because that recovery was only a test, add --backup {0}",
-        backup.id, repository_.path(), history.recovered_sequence()));
+        backup.id, repository_.path(), history_.recovered_sequence()));
   }
 
+  // The backup set learns of the fork only once a broker runs on the directory, because the restore may be a test.
   absl::Status RecordFork() const {
     if (request_.new_installation) return absl::OkStatus();
-    const HistoryFork fork = {report_.epoch, report_.applied.epoch, report_.applied.sequence};
-    RETURN_IF_ERROR(WriteFork(folder_.path(), fork));
-    // Skipping an incomplete backup is no decision against its commits.
-    if (!report_.recorded || (!by_id_ && !request_.until)) return absl::OkStatus();
-    const BackupSummary newest = repository_.List().back();
-    return WriteLastRestore(repository_.path(), {fork, newest.id, newest.note.applied.sequence});
+    return WriteFork(folder_.path(), {report_.epoch, report_.applied.epoch, report_.applied.sequence});
   }
 
   // False: it is beyond the moment.
@@ -219,11 +218,7 @@ class Restore {
       if (epoch > backup_epoch_) limit.epoch_end = std::min(limit.epoch_end, epoch);
     }
     std::vector<std::string> folders;
-    for (const std::string& folder : request_.logs) {
-      folders.push_back(folder + "/archive");
-      folders.push_back(folder);
-      folders.push_back(RetainedLogsPath(folder));
-    }
+    if (!request_.logs.empty()) folders = {request_.logs + "/archive", request_.logs, RetainedLogsPath(request_.logs)};
     folders.push_back(repository_.log_path());
     ASSIGN_OR_RETURN(ReplayResult result, ReplayLogs(folders, report_.applied, limit, *store_));
     report_.replayed = result.commits;
@@ -241,15 +236,11 @@ class Restore {
     return ExplainShortReplay(result, latest);
   }
 
-  // Of the stores that --logs names. They are often corrupt, and then only their logs count.
+  // Of the store that --logs names. It is often corrupt, and then only its logs count.
   Applied LastStoredCommit() const {
-    Applied last;
-    for (const std::string& folder : request_.logs) {
-      const auto store = OpenReadOnlyStore(folder, /*damaged_too=*/true);
-      const Applied applied = store.ok() ? ReadApplied(**store, options_.partition).value_or(Applied()) : Applied();
-      if (applied.sequence > last.sequence) last = applied;
-    }
-    return last;
+    if (request_.logs.empty()) return {};
+    const auto store = OpenReadOnlyStore(request_.logs, /*damaged_too=*/true);
+    return store.ok() ? ReadApplied(**store, options_.partition).value_or(Applied()) : Applied();
   }
 
   absl::Status ExplainShortReplay(const ReplayResult& result, bool latest) const {

@@ -28,8 +28,8 @@ struct RestoreRequest {
   std::string repository;          // the folder of backups
   std::optional<uint32_t> backup;  // absent: the newest that is not beyond `until`
   std::optional<RestoreUntil> until;
-  std::vector<std::string> logs;  // more folders of logs, for instance db/ of the folder that was lost
-  std::string data_dir;           // new
+  std::string logs;      // more logs, usually db/ of the lost data directory; empty: none
+  std::string data_dir;  // new
   // What is replayed stays in the new folder's logs for so long, for a restore of that one: RocksDbStoreOptions.
   uint64_t keep_logs_seconds = 0;
   bool new_installation = false;  // replaces the instance id and the signing key, and pauses queues and schedules

@@ -146,9 +146,9 @@ class RestorePlanner {
     part.repository = SetOfPartition(set_, partition);
     part.data_dir = FolderOfPartition(request_.data_dir, partition);
     part.backup = id;
-    for (std::string& logs : part.logs) {
-      logs = fmt::format("{}/db", FolderOfPartition(fmt::format("{}/..", logs), partition));
-      if (!FileExists(logs).value_or(true)) return Skip(partition, "its logs are not in " + logs);
+    if (!part.logs.empty()) {
+      part.logs = FolderOfPartition(request_.logs + "/..", partition) + "/db";
+      if (!FileExists(part.logs).value_or(true)) return Skip(partition, "its logs are not in " + part.logs);
     }
     plan_.others[partition] = part;
   }

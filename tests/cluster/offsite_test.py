@@ -222,6 +222,26 @@ class Directory(OffsiteCase):
         self.shell(self.PUSH)
         self.assertEqual(self.copies()[-1], second)
 
+    def test_a_site_that_another_has_replaced_is_told_to_copy_elsewhere(self):
+        self.create()
+        self.shell(self.PUSH)
+        self.cluster.end("a")
+        self.cluster.data("a").rename(self.cluster.data("original"))
+        self.shell("penstock-offsite restore offsite: --data-dir a")
+        self.start_standalone("a", "--backup.dir", "replacement")
+        self.create()
+        self.shell("penstock-offsite push replacement offsite:")
+        copies = self.copies()
+        self.assertIn(f"already has a newer backup: {copies[-1]}", self.shell(self.PUSH))
+
+        self.cluster.lose_disk("a")
+        self.cluster.data("original").rename(self.cluster.data("a"))
+        self.start_standalone("a")
+        self.create()
+        self.assertRegex(self.shell(self.PUSH, code=1), rf"later commits \({copies[-1]}\).*copy to another path")
+        self.assertEqual(self.copies(), copies)
+        self.shell(self.PUSH + "another/path")
+
 
 class S3(OffsiteCase):
     def produce(self, tasks, stop):

@@ -224,7 +224,6 @@ class Recovery(RecoveryCase):
 
     def test_a_loss_before_the_first_new_backup_does_not_bring_back_the_abandoned_state(self):
         recovered = self.recover()
-        self.assertEqual(self.refusal("backups"), recovered)
         with locked(self.backups / "default"):
             self.start_standalone("a")
             later = self.enqueue()
@@ -240,18 +239,45 @@ class Recovery(RecoveryCase):
         self.assert_waiting()
         self.has(later)
 
-    def test_a_return_to_the_original_directory_makes_its_history_the_latest(self):
+    def test_a_restore_that_no_broker_runs_on_abandons_nothing(self):
+        newest = self.restored("backups")
+        for options in (("--until", self.before_purge), ("--backup", "1")):
+            self.assertLess(int(self.restored("backups", *options)), int(newest))
+            self.assertEqual(self.restored("backups"), newest)
+
+    def return_to_the_original(self):
+        """Backups 3 and 4 are those of the discarded recovery, and 5 and 6 follow the return."""
         self.recover()
         self.start_standalone("a")
         self.await_backup("backups", 3)
+        for _ in range(20):
+            self.enqueue()
+        self.create()
         self.cluster.lose_disk("a")
         self.purged.rename(self.cluster.data("a"))
         self.start_standalone("a")
-        self.await_backup("backups", 4)
-        task = self.enqueue()
+        self.await_backup("backups", 5)
+        self.task = self.enqueue()
         self.create()
+
+    def test_a_return_to_the_original_directory_makes_its_history_the_latest(self):
+        self.return_to_the_original()
         self.restart_from_backup()
-        self.has(task)
+        self.has(self.task)
+
+    def test_a_discarded_recovery_is_restored_only_by_its_id(self):
+        self.return_to_the_original()
+        discarded = self.restored("backups", "--backup", "3")
+        self.assertIn(json.loads(self.restore("backups", "--until", discarded).stdout)["backup_id"], (1, 2))
+        for number in (5, 6):
+            (self.backups / f"default/manifests/{number}").unlink()
+        self.assertIn("backup 4 belongs to a recovery that was discarded", self.restore("backups").stderr)
+
+    def test_the_backups_and_logs_of_a_discarded_recovery_expire_first(self):
+        self.return_to_the_original()
+        epoch = int(self.create("--keep", "5")["epoch"])
+        self.assertEqual([number for _, number in self.listed()], [1, 2, 5, 6, 7])
+        self.assertLessEqual(max(int(log.name.split("-")[0]) for log in self.backups.glob("default/log/*")), epoch)
 
     def test_the_schedule_starts_anew_after_a_restore_and_a_repair(self):
         schedule = ("--backup.every", "24h", "--backup.keep", "1")

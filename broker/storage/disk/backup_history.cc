@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
-#include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/storage_files.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -15,8 +14,6 @@
 
 namespace penstock::broker {
 namespace {
-
-constexpr char kLastRestoreName[] = "LAST_RESTORE";
 
 std::string ForkName(uint64_t epoch) { return fmt::format("FORK.{}", epoch); }
 
@@ -89,24 +86,17 @@ absl::Status DropForksAfter(const std::string& directory, uint64_t epoch) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::optional<LastRestore>> ReadLastRestore(const std::string& set) {
-  const std::string path = fmt::format("{}/{}", set, kLastRestoreName);
-  ASSIGN_OR_RETURN(const bool exists, FileExists(path));
-  if (!exists) return std::nullopt;
-  ASSIGN_OR_RETURN(const std::string text, ReadWholeFile(path));
-  const Fields fields = ParseFields(text, ' ');
-  return LastRestore{DecodeFork(fields), static_cast<uint32_t>(NumberOf(fields, "newest_id")),
-                     NumberOf(fields, "newest_sequence")};
-}
-
-absl::Status WriteLastRestore(const std::string& set, const LastRestore& restore) {
-  return ReplaceFile(rocksdb::Env::Default(), set, kLastRestoreName,
-                     fmt::format("{} newest_id={} newest_sequence={}\n", EncodeFork(restore.fork), restore.newest_id,
-                                 restore.newest_sequence));
-}
-
-absl::Status DropLastRestore(const std::string& set) {
-  return RemoveIfPresent(fmt::format("{}/{}", set, kLastRestoreName));
+bool IsDiscarded(const BackupSummary& backup, const std::vector<BackupSummary>& set,
+                 const std::vector<HistoryFork>& forks) {
+  uint64_t first_epoch = backup.note.applied.epoch;  // of the later backups
+  for (const BackupSummary& later : set) {
+    if (later.id > backup.id) first_epoch = std::min(first_epoch, later.note.applied.epoch);
+  }
+  // A broker that runs on the recovered data again also records its fork again.
+  const auto is_between = [&](const HistoryFork& fork) {
+    return first_epoch < fork.epoch && fork.epoch <= backup.note.applied.epoch;
+  };
+  return first_epoch < backup.note.applied.epoch && std::ranges::none_of(forks, is_between);
 }
 
 }  // namespace penstock::broker

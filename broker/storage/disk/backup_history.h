@@ -2,19 +2,17 @@
 #define PENSTOCK_BROKER_STORAGE_DISK_BACKUP_HISTORY_H_
 
 // A recovery to an earlier commit forks the history of a store. The commits after the fork are abandoned, and their
-// numbers are used again. These files record forks, and deploy/offsite/penstock-offsite reads the first kind:
-//
-//   FORK.EPOCH    in a restored data directory, and in the backup sets of the brokers that continue its history
-//   LAST_RESTORE  in a backup set: the fork of a restore whose broker may not have started yet
+// numbers are used again. The file FORK.EPOCH records a fork: in the restored data directory, and in the backup sets of
+// the brokers that run on its history. deploy/offsite/penstock-offsite reads these files too.
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "broker/storage/applied.h"
+#include "broker/storage/disk/backup_repository.h"
 
 namespace penstock::broker {
 
@@ -49,16 +47,10 @@ absl::StatusOr<std::vector<HistoryFork>> ReadForks(const std::string& directory)
 absl::Status WriteFork(const std::string& directory, const HistoryFork& fork);
 absl::Status DropForksAfter(const std::string& directory, uint64_t epoch);
 
-struct LastRestore {
-  HistoryFork fork;
-  // Identifies the set's newest backup at that time.
-  uint32_t newest_id = 0;
-  uint64_t newest_sequence = 0;
-};
-
-absl::StatusOr<std::optional<LastRestore>> ReadLastRestore(const std::string& set);
-absl::Status WriteLastRestore(const std::string& set, const LastRestore& restore);
-absl::Status DropLastRestore(const std::string& set);
+// Whether `backup` belongs to a recovery that was discarded by a return to the data from before it. A later backup of
+// the set then has a lower epoch, and DropForksAfter has removed the fork between the two.
+bool IsDiscarded(const BackupSummary& backup, const std::vector<BackupSummary>& set,
+                 const std::vector<HistoryFork>& forks);
 
 }  // namespace penstock::broker
 

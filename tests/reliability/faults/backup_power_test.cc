@@ -65,7 +65,6 @@ Cut CutBackup(uint64_t nth, uint64_t seed) {
   broker.Kill();
   plan.Lift();
   plan.LoseUnsynced(backups, seed);
-  // In this order, because restoring the first backup rolls back the second.
   if (made) cut.wrong = RestoreAndJudge(backups, {}, folder / "second", memory);
   if (cut.wrong.empty()) cut.wrong = RestoreAndJudge(backups, {"--backup", "1"}, folder / "first", first);
   return cut;

@@ -54,7 +54,7 @@ class RestoredLife {
     request.repository = repository_;
     request.data_dir = folder_ / "restored";
     request.until = RestoreUntil();
-    request.logs = {lost + "/db"};
+    request.logs = lost + "/db";
     const auto report = RestoreBackup(request, options_.core);
     ASSERT_TRUE(report.ok()) << report.status();
     ASSERT_FALSE(report->verified.damaged()) << ToText(*report);
