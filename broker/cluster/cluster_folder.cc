@@ -64,9 +64,9 @@ std::vector<fs::path> FilesIn(const std::string& directory) {
   return files;
 }
 
-uint64_t BytesOfFiles(const std::string& directory) {
+uint64_t BytesOfFiles(const std::vector<fs::path>& files) {
   uint64_t bytes = 0;
-  for (const fs::path& file : FilesIn(directory)) {
+  for (const fs::path& file : files) {
     struct stat found = {};
     if (stat(file.c_str(), &found) == 0 && S_ISREG(found.st_mode)) bytes += static_cast<uint64_t>(found.st_size);
   }
@@ -160,9 +160,13 @@ absl::Status ClusterFolder::FinishDiscard() const {
   return SyncFolder(path_);
 }
 
-uint64_t ClusterFolder::StoreBytes() const { return BytesOfFiles(db_path_); }
+uint64_t ClusterFolder::StoreBytes() const { return BytesOfFiles(FilesIn(db_path_)); }
 
-uint64_t ClusterFolder::LogBytes() const { return BytesOfFiles(log_path()); }
+uint64_t ClusterFolder::DiscardableBytes() const {
+  std::vector<fs::path> store = FilesIn(db_path_);
+  std::erase_if(store, [](const fs::path& file) { return file.extension() == ".log"; });
+  return BytesOfFiles(store) + BytesOfFiles(FilesIn(log_path()));
+}
 
 std::string ClusterFolder::CopyPath(Replacement replacement) const {
   constexpr std::array kNames = {"/complete", "/repaired", "/reset"};

@@ -55,7 +55,8 @@ class ClusterFolder {
   absl::Status DiscardStore() const;
   // Estimates, since files come and go.
   uint64_t StoreBytes() const;
-  uint64_t LogBytes() const;
+  // What DiscardStore frees. The store's write-ahead logs do not count, because they are retained.
+  uint64_t DiscardableBytes() const;
   // Whether Prepare will replace or delete the store.
   absl::StatusOr<bool> HasCompleteCopy() const;
 

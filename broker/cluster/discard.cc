@@ -22,17 +22,14 @@ namespace {
 // An approval takes two heartbeats.
 constexpr absl::Duration kDiscardTimeout = absl::Seconds(3);
 
-// After a rollback of etcd, this broker may have commits that the leader lacks (rule 8).
-absl::Status CheckLeaderHasLog(const ClusterFolder& folder, const ClusterRecord& noted, const ClusterRecord& record) {
-  ASSIGN_OR_RETURN(const auto log, LogFiles::OpenWithoutStore({.folder = folder.log_path()}));
-  // The last entry may not be committed.
-  const uint64_t sequence = std::max(log->base().sequence + 1, log->last().sequence) - 1;
-  const LogPosition position = PositionOf(log->At(sequence), EpochStartsOf(*log, sequence, noted.epoch_starts, 1));
-  if (record.epoch >= noted.epoch && HistoryContains(record, position)) return absl::OkStatus();
-  return absl::FailedPreconditionError("this broker has commits that the leader lacks");
-}
-
 }  // namespace
+
+bool LeaderHasLog(const ClusterRecord& record, const EntryLog& log, const ClusterRecord& noted) {
+  const CommitId last = log.last();
+  return record.epoch >= noted.epoch &&
+         HistoryContains(record, PositionOf(noted.acknowledged.value_or(noted.last), noted.epoch_starts)) &&
+         HistoryContains(record, PositionOf(last, EpochStartsOf(log, last.sequence, noted.epoch_starts, 1)));
+}
 
 BrokerId BrokerIdOf(const DataDir& data, const ClusterOptions& options) {
   // With the name in it, a machine that was cloned with its data folder is another broker.
@@ -61,7 +58,7 @@ absl::Status DiscardFullStore(const DataDir& data, const ClusterOptions& options
   if (is_replaced) return absl::FailedPreconditionError("the store is being replaced already");
   ASSIGN_OR_RETURN(const ClusterRecord noted, folder.ReadRecord());
   ASSIGN_OR_RETURN(const DiskSpace space, GetDiskSpace(data.path()));
-  const uint64_t room = space.free + folder.StoreBytes() + folder.LogBytes();
+  const uint64_t room = space.free + folder.DiscardableBytes();
   wire::DiscardRequest request;
   request.set_cluster(noted.cluster);
   request.set_broker(BrokerIdOf(data, options).value());
@@ -77,8 +74,9 @@ absl::Status DiscardFullStore(const DataDir& data, const ClusterOptions& options
         AskToDiscard(ClusterChannel(card.address, credentials, kLinkPing), partition, request, &context);
     if (absl::IsUnavailable(record.status())) continue;
     RETURN_IF_ERROR(record.status());
-    RETURN_IF_ERROR(CheckLeaderHasLog(folder, noted, *record));
-    return folder.DiscardStore();
+    ASSIGN_OR_RETURN(const auto log, LogFiles::OpenReadOnly({.folder = folder.log_path()}));
+    if (LeaderHasLog(*record, *log, noted)) return folder.DiscardStore();
+    return absl::FailedPreconditionError("this broker may have commits that the leader lacks");
   }
   return absl::FailedPreconditionError("no leader has responded");
 }

@@ -76,13 +76,20 @@ DiscardApproval::DiscardApproval(const Replica& replica, BrokerId follower)
 
 bool DiscardApproval::HasOtherReplicas(const Peers& peers, uint64_t sequence, Span now) const {
   const auto others = std::ranges::count_if(replica_.brokers(), [&](const BrokerCard& card) {
-    return card.id != follower_ && peers.IsLevel(card.id, now) && !peers.MayHaveDiscarded(card.id) &&
-           replica_.follower(card.id)->synced >= sequence;
+    return card.id != follower_ && peers.IsLevel(card.id, now) && replica_.follower(card.id)->synced >= sequence;
   });
   return 1 + others >= replica_.record().copies;
 }
 
+bool DiscardApproval::MayCountAsReplica(const Peers& peers) const {
+  if (!peers.HasStream(follower_)) return false;
+  const Followers::Follower* const follower = replica_.follower(follower_);
+  return follower == nullptr ||
+         (follower->health == StoreHealth::kIntact && follower->state != Followers::Follower::State::kNeedsCopy);
+}
+
 bool DiscardApproval::TryGrant(Peers& peers, Span now) const {
+  if (MayCountAsReplica(peers)) return false;
   // The first update may have started before the request. The second shows that no later leader relies on the follower.
   const bool still_leads = replica_.led_epoch() == epoch_ && replica_.record().beat >= beat_ + 2;
   if (!still_leads || replica_.record().last.sequence < last_sent_ || !HasOtherReplicas(peers, last_sent_, now)) {

@@ -43,11 +43,13 @@ class DiscardApproval {
 
   // Whether enough other replicas are in sync for TryGrant to succeed soon.
   bool IsLikely(const Peers& peers, Span now) const { return HasOtherReplicas(peers, 1, now); }
-  // After it has returned true, the follower no longer counts for the requests of others.
+  // Succeeds only while the follower is disconnected, corrupt or in need of a copy, so that it does not count for the
+  // requests of others. An approval that the follower misses therefore needs no undoing.
   bool TryGrant(Peers& peers, Span now) const;
 
  private:
   bool HasOtherReplicas(const Peers& peers, uint64_t sequence, Span now) const;
+  bool MayCountAsReplica(const Peers& peers) const;
 
   const Replica& replica_;
   const BrokerId follower_;

@@ -79,6 +79,13 @@ absl::StatusOr<std::unique_ptr<LogFiles>> LogFiles::OpenWithoutStore(Options opt
   return log;
 }
 
+absl::StatusOr<std::unique_ptr<const LogFiles>> LogFiles::OpenReadOnly(Options options) {
+  std::unique_ptr<LogFiles> log(new LogFiles(std::move(options)));
+  RETURN_IF_ERROR(log->Scan(std::nullopt).status());
+  if (log->files_.empty()) log->files_.emplace_back();
+  return std::unique_ptr<const LogFiles>(std::move(log));
+}
+
 std::optional<LogFiles::File> LogFiles::Parse(std::string path, std::string_view content) {
   Decoder decoder(content);
   File file{std::move(path), GetId(decoder), {}, nullptr};
@@ -89,7 +96,7 @@ std::optional<LogFiles::File> LogFiles::Parse(std::string path, std::string_view
   return file;
 }
 
-absl::Status LogFiles::Load(const std::optional<CommitId>& applied) {
+absl::StatusOr<std::vector<std::string>> LogFiles::Scan(const std::optional<CommitId>& applied) {
   std::vector<std::string> paths;
   RETURN_IF_ERROR(ToStatus(env_->GetChildren(options_.folder, &paths)));
   std::erase_if(paths, [](const std::string& name) { return !name.ends_with(".log"); });
@@ -109,6 +116,11 @@ absl::Status LogFiles::Load(const std::optional<CommitId>& applied) {
   }
   if (applied && !reaches_store()) files_.clear();
   discarded_bytes_ -= bytes();
+  return paths;
+}
+
+absl::Status LogFiles::Load(const std::optional<CommitId>& applied) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> paths, Scan(applied));
   for (const std::string& path : paths) {
     const bool stays = std::any_of(files_.begin(), files_.end(), [&](const File& file) { return file.path == path; });
     if (!stays) RETURN_IF_ERROR(ToStatus(env_->DeleteFile(path)));

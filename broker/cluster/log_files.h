@@ -41,6 +41,8 @@ class LogFiles final : public EntryLog {
   static absl::StatusOr<std::unique_ptr<LogFiles>> Open(Options options, const CommitId& applied);
   // For a broker whose store is unusable: keeps the newest run of entries without a gap.
   static absl::StatusOr<std::unique_ptr<LogFiles>> OpenWithoutStore(Options options);
+  // The entries that OpenWithoutStore would keep. Changes no file.
+  static absl::StatusOr<std::unique_ptr<const LogFiles>> OpenReadOnly(Options options);
   ~LogFiles() override;
 
   CommitId base() const override { return files_.front().base; }
@@ -91,6 +93,8 @@ class LogFiles final : public EntryLog {
 
   explicit LogFiles(Options options);
   absl::Status Load(const std::optional<CommitId>& applied);
+  // Fills files_ with the files to keep, and returns the paths of all.
+  absl::StatusOr<std::vector<std::string>> Scan(const std::optional<CommitId>& applied);
   // Gives the whole entries at the start of a file; nullopt if its head is broken.
   static std::optional<File> Parse(std::string path, std::string_view content);
   // The place in files_ of the last file whose base is at most `sequence`.

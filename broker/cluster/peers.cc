@@ -40,7 +40,6 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   if (std::exchange(peer.stream, stream) != stream) {
     peer.caught_up = false;
     peer.next_mark.reset();
-    peer.may_discard = false;
   }
   peer.version = report.version();
   peer.outdated = report.format() < replica_.options().format;
@@ -92,12 +91,6 @@ void Peers::OnStopped(BrokerId id, std::string why, Span now) {
   peer.caught_up = false;
   peer.why_stopped = std::move(why);
   peer.stopped_at = now;
-}
-
-void Peers::OnDiscard(BrokerId id, uint64_t sequence) {
-  Peer& peer = all_[id];
-  peer.may_discard = true;
-  peer.keeps = sequence;
 }
 
 std::string Peers::WhyStopped(BrokerId id, Span now) const {

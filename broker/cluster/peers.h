@@ -46,8 +46,6 @@ class Peers {
     std::optional<Mark> next_mark;  // the commit with which `level_at` advances
     // It has needed a copy of the store and is not level yet: the log behind this sequence is kept for it.
     std::optional<uint64_t> keeps;
-    // It was allowed to discard its store, and has not connected since.
-    bool may_discard = false;
     // It has closed its store because its disk is full.
     std::string why_stopped;
     Span stopped_at = 0;
@@ -66,7 +64,7 @@ class Peers {
   // The broker's disk is full, and it has no stream. It repeats this every few seconds.
   void OnStopped(BrokerId id, std::string why, Span now);
   // The broker may discard its store, and will then fetch a copy that has at least `sequence`.
-  void OnDiscard(BrokerId id, uint64_t sequence);
+  void OnDiscard(BrokerId id, uint64_t sequence) { all_[id].keeps = sequence; }
 
   // Null: it is away.
   const Peer* Find(BrokerId id, Span now) const;
@@ -78,7 +76,8 @@ class Peers {
   }
   // Empty unless it is running, but away because its disk is full.
   std::string WhyStopped(BrokerId id, Span now) const;
-  bool MayHaveDiscarded(BrokerId id) const { return all_.contains(id) && all_.at(id).may_discard; }
+  // Unlike Find, this includes a stream that is silent.
+  bool HasStream(BrokerId id) const { return all_.contains(id) && all_.at(id).stream != 0; }
   // In sync: it follows, is intact, and has a commit that was the newest less than `silence` ago.
   bool IsLevel(BrokerId id, Span now) const;
   // The follower that is in sync and best suited to lead. Null: there is none.

@@ -276,6 +276,10 @@ void Steering::HandOver(const std::string& name, Span now, Done done) {
     return done(absl::FailedPreconditionError(
         fmt::format("broker {0} is drained; to let it lead, run: penstock cluster undrain {0}", card.name)));
   }
+  if (parts_.peers.Find(*next, now)->short_of_space && any != nullptr && !any->short_of_space) {
+    return done(absl::FailedPreconditionError(fmt::format(
+        "the disk of broker {} is nearly full, so it would reject enqueues; free some space first", card.name)));
+  }
   StartHandOver(card, now, std::move(done));
 }
 
@@ -326,11 +330,11 @@ void Steering::ApproveDiscard(const wire::DiscardRequest& request, wire::Discard
         copies, copies - 1);
   }
   if (request.has_room_bytes()) {
-    parts_.peers.OnStopped(id,
-                           obstacle.empty()
-                               ? "It is replacing its store with a copy"
-                               : "Free some space. It cannot replace its store with a copy yet, because " + obstacle,
-                           now);
+    parts_.peers.OnStopped(
+        id,
+        obstacle.empty() ? "It is replacing its store with a copy. If this persists, free some space and check its log"
+                         : "Free some space. It cannot replace its store with a copy yet, because " + obstacle,
+        now);
   }
   if (!obstacle.empty()) return done(absl::FailedPreconditionError(obstacle));
   const auto is_granted = [this, approval, response] {

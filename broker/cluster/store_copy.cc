@@ -152,7 +152,11 @@ absl::Status StoreFetch::Fetch(const std::shared_ptr<grpc::Channel>& leader, con
   }
   if (!written.ok()) context_.TryCancel();
   const grpc::Status ended = reader->Finish();
-  if (written.ok() && !ended.ok()) written = absl::UnavailableError(CauseOf(ended));
+  if (written.ok() && !ended.ok()) {
+    const bool is_refused = ended.error_code() == grpc::StatusCode::FAILED_PRECONDITION ||
+                            ended.error_code() == grpc::StatusCode::RESOURCE_EXHAUSTED;
+    written = is_refused ? absl::FailedPreconditionError(CauseOf(ended)) : absl::UnavailableError(CauseOf(ended));
+  }
   if (written.ok() && bytes != total_bytes_) written = absl::DataLossError("the copy is incomplete");
   if (written.ok()) written = writer.EndFile();
   if (written.ok()) written = Verify();
@@ -168,7 +172,7 @@ absl::Status StoreFetch::FindRoom(const std::shared_ptr<grpc::Channel>& leader, 
   RETURN_IF_ERROR(folder_.FreeQuarantine());
   ASSIGN_OR_RETURN(const DiskSpace space, GetDiskSpace(folder_.path()));
   const bool fits_now = had_quarantine && space.free > before.free && space.free > total_bytes_;
-  const uint64_t room = space.free + folder_.StoreBytes() + folder_.LogBytes();
+  const uint64_t room = space.free + folder_.DiscardableBytes();
   if (fits_now || room <= total_bytes_ || !discard_) return failure;
   wire::DiscardRequest request = *discard_;
   // The disk was too full to start the copy, so only the leader knows its size.

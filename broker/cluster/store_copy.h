@@ -39,6 +39,7 @@ class StoreFetch {
   ~StoreFetch();
 
   // Absent: it goes on. OK: all files are synced and verified, and ClusterFolder::CompleteCopy may follow.
+  // FailedPrecondition: the leader cannot provide a copy, because its store is corrupt or its disk is full.
   std::optional<absl::Status> outcome() const;
   // It has failed for lack of space, and the leader has approved ClusterFolder::DiscardStore.
   bool may_discard() const { return may_discard_; }

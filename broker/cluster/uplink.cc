@@ -86,10 +86,11 @@ absl::Status Uplink::LookAtFetch(Span now) {
     return absl::AbortedError("a copy of the leader's store has arrived");
   }
   fetch_failure_ = *outcome;
-  avoids_replay_ = false;
   // The first copy that fails its verification is requested again at once, so that the leader checks its own store.
   const bool is_corrupt = repair::IsCorruption(*outcome);
   fetch_at_ = is_corrupt && !suspects_leader_ ? now : now + kFetchPause;
+  // A leader that cannot provide an intact copy may be waiting for this follower to catch up.
+  if (absl::IsFailedPrecondition(*outcome) || (is_corrupt && suspects_leader_)) avoids_replay_ = false;
   suspects_leader_ |= is_corrupt;
   return absl::OkStatus();
 }

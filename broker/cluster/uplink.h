@@ -41,8 +41,8 @@ class Uplink {
   wire::FromLeader::Verdict verdict() const { return verdict_; }
   // Null: none is under way.
   const StoreFetch* fetch() const { return fetch_.get(); }
-  // It fetches a copy instead of the entries that the leader sends.
-  bool skips_entries() const { return fetch_ != nullptr && PrefersCopy(); }
+  // It fetches a copy, or is about to retry, instead of taking the entries that the leader sends.
+  bool skips_entries() const { return (fetch_ != nullptr || !fetch_failure_.ok()) && PrefersCopy(); }
   // Of the last copy, until the next one has lasted for a while.
   const absl::Status& fetch_failure() const { return fetch_failure_; }
 

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Clusters whose disks fill up, and followers that catch up. Small disks are tmpfs mounts in a private namespace."""
 
+import contextlib
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -58,6 +60,8 @@ class Quick(DisksCase):
         self.lead("a")
         self.restart("c", *ALWAYS_SHORT)
         self.await_problem("the disk of broker c is nearly full")
+        until("c is refused", lambda: "nearly full" in cluster.penstock("cluster", "lead", "c").stderr)
+        self.assertIn("survives the loss of no broker", cluster.penstock("cluster", "status").stdout)
         task = self.enqueue()
         self.restart("b", *ALWAYS_SHORT)
         self.await_problem("the disk of broker b is nearly full")
@@ -68,6 +72,24 @@ class Quick(DisksCase):
         self.await_rejection("nearly full on broker c;")
         cluster.start("b")
         self.fill(1)
+
+    def test_an_empty_disk_does_not_replace_the_data_of_a_running_broker(self):
+        cluster = self.begin()
+        self.lead("a")
+        task = self.enqueue()
+        self.await_status(0)
+        sequence = int(cluster.view()["commit_sequence"])
+        until("c has it", lambda: int(cluster.view("c")["data"]["last_sequence"]) >= sequence)
+        cluster.end("c")
+        self.enqueue()
+        cluster.end("a")
+        cluster.lose_disk("b")
+        cluster.start("b", "c")
+        self.await_problem("begin --anew", at="b")
+        self.assertRegex(cluster.penstock("cluster", "status", at="b").stdout, "broker c is running, and has [1-9]")
+        self.refused(6, "broker c is running and has newer data", "cluster", "begin", "--anew", "--accept-loss", at="b")
+        self.assertIn("c is the leader", self.ok("cluster", "begin", "--anew", "--accept-loss", at="bc"))
+        self.has(task)
 
     def test_a_crash_during_a_discard_leaves_an_empty_store(self):
         cluster = self.begin(*PATIENT)
@@ -145,6 +167,58 @@ class SmallDisks(DisksCase):
         self.await_status(0)
         self.lead("c")
         self.has(task)
+
+    def test_an_emptied_follower_does_not_replay_the_log_after_a_failed_copy(self):
+        cluster = self.begin_on({"c": "14m"}, "--cluster.keep-log", "1GiB", "--disk.watermark", "1MiB")
+        task = self.enqueue(queue="kept")
+        self.await_status(0)
+        cluster.end("c")
+        self.fill(16)
+        (cluster.data("c") / "cluster/log").rename(cluster.data("c") / "cluster/discarded")
+        before = len(cluster.log("c"))
+        cluster.start("c")
+
+        def has_replayed():
+            return int(cluster.view("c").get("data", {}).get("last_sequence", 0)) > 0
+
+        until("c retries", lambda: cluster.log("c")[before:].count("fetching a copy") >= 2 or has_replayed())
+        self.assertFalse(has_replayed())
+        subprocess.run(["mount", "-o", "remount,size=90m", cluster.data("c")], check=True)
+        self.await_status(0)
+        self.lead("c")
+        self.has(task)
+
+    def test_a_full_broker_keeps_the_one_commit_that_a_rollback_dropped(self):
+        cluster = self.begin_on({"a": "90m"}, "--cluster.keep-log", "1GiB", "--disk.watermark", "1MiB")
+        self.fill(5)
+        self.restart("a")  # writes table files, which count as room for a copy
+        self.lead("a")
+        self.fill(2)  # cannot be recovered from the write-ahead log on a full disk
+        self.await_status(0)
+        others = ("etcd-a", "b", "c")
+        for name in others:
+            cluster.send(name, signal.SIGSTOP)
+        for name in others:
+            shutil.copytree(cluster.data(name), cluster.folder / "old" / name)
+        for name in others:
+            cluster.send(name, signal.SIGCONT)
+        self.enqueue(at="a")
+        cluster.end()
+        for name in others:
+            cluster.lose_disk(name)
+            shutil.copytree(cluster.folder / "old" / name, cluster.data(name))
+        cluster.start(*others)
+        cluster.await_well("b", "c")
+        filler = cluster.data("a") / "filler"
+        with contextlib.suppress(OSError):
+            filler.write_bytes(bytes(90 << 20))
+        cluster.launch("a")
+        until("a decides", lambda: "the store is kept" in cluster.log("a") or DISCARDS in cluster.log("a"))
+        self.assertIn("commits that the leader lacks", cluster.log("a"))
+        cluster.end("a")
+        filler.unlink()
+        cluster.start("a")
+        self.await_problem("penstock cluster rebuild", at="a")
 
     def test_a_full_follower_returns_after_the_backlog_is_gone(self):
         # The log has every commit, so replaying it would fill the disk again.

@@ -67,6 +67,23 @@ TEST_F(LogFilesTest, EntriesComeBackFromSeveralFiles) {
   ExpectEntries(0, 13);
 }
 
+TEST_F(LogFilesTest, OpeningReadOnlyChangesNoFile) {
+  const auto expect_last = [&](const CommitId& last) {
+    const auto before = testing::Fingerprint(folder_.path());
+    const auto log = LogFiles::OpenReadOnly({.folder = folder_.path()});
+    ASSERT_TRUE(log.ok()) << log.status();
+    EXPECT_EQ((*log)->last(), last);
+    EXPECT_EQ(testing::Fingerprint(folder_.path()), before);
+  };
+  expect_last({});
+  Fill(11);
+  log_ = nullptr;
+  const std::vector<std::string> files = Files();
+  std::filesystem::remove(files[1]);
+  std::filesystem::resize_file(files.back(), std::filesystem::file_size(files.back()) - 1);
+  expect_last(model_.At(10));
+}
+
 TEST_F(LogFilesTest, SealingLetsTheNewestEntriesBeDropped) {
   Fill(5);
   EXPECT_EQ(log_->SealThrough(3), 3u);

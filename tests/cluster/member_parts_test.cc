@@ -1,6 +1,7 @@
 // The parts of a member that need no other broker and no etcd; run_book_test.py has the whole.
 
 #include <chrono>
+#include <filesystem>
 #include <future>
 #include <memory>
 #include <string>
@@ -8,8 +9,11 @@
 #include <vector>
 
 #include "broker/cluster/addresses.h"
+#include "broker/cluster/cluster_folder.h"
+#include "broker/cluster/discard.h"
 #include "broker/cluster/disk_space.h"
 #include "broker/cluster/format_upgrade.h"
+#include "broker/cluster/lineage.h"
 #include "broker/cluster/peers.h"
 #include "broker/cluster/term.h"
 #include "broker/cluster/wire.h"
@@ -18,6 +22,8 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/cluster/memory_log.h"
+#include "tests/support/file_damage.h"
+#include "tests/support/temp_folder.h"
 
 namespace penstock::broker {
 namespace {
@@ -400,6 +406,7 @@ TEST_F(FollowersTest, ADrainedLeaderStaysIfItsSuccessorWouldHandBack) {
 
 TEST_F(FollowersTest, ADiscardWaitsForOtherCopiesOfAllThatTheFollowerHas) {
   Commit(c_);
+  peers_.OnEnd(c_.stream);
   const DiscardApproval approval(replica_, c_.card.id);
   RunTwoHeartbeats();
   EXPECT_TRUE(approval.IsLikely(peers_, now_));
@@ -411,11 +418,79 @@ TEST_F(FollowersTest, ADiscardWaitsForOtherCopiesOfAllThatTheFollowerHas) {
 TEST_F(FollowersTest, TwoFollowersDoNotDiscardOnEachOthersAccount) {
   const DiscardApproval of_b(replica_, b_.card.id);
   const DiscardApproval of_c(replica_, c_.card.id);
+  peers_.OnEnd(b_.stream);
   EXPECT_FALSE(of_b.TryGrant(peers_, now_));  // a may have been deposed
   RunTwoHeartbeats();
   EXPECT_TRUE(of_b.TryGrant(peers_, now_));
+  peers_.OnEnd(c_.stream);
+  EXPECT_FALSE(of_c.TryGrant(peers_, now_));
+}
+
+TEST_F(FollowersTest, ALateApprovalDoesNotAffectAFollowerThatHasReturned) {
+  peers_.OnEnd(c_.stream);
+  const DiscardApproval of_c(replica_, c_.card.id);
+  const DiscardApproval of_b(replica_, b_.card.id);
+  RunTwoHeartbeats();
+  c_.stream = 3;
   ReportBoth();
   EXPECT_FALSE(of_c.TryGrant(peers_, now_));
+  peers_.OnEnd(b_.stream);
+  EXPECT_TRUE(of_b.TryGrant(peers_, now_));
+}
+
+TEST_F(FollowersTest, ANewTermKnowsOfNoFollowerInSync) {
+  ASSERT_TRUE(IsInSync(c_));
+  replica_.Renew(now_);
+  while (replica_.led_epoch() == 0) Run(Replica::kStepEvery);
+  Report(b_, log_.last());
+  EXPECT_TRUE(IsInSync(b_));
+  EXPECT_FALSE(IsInSync(c_));
+}
+
+TEST(DiscardTest, AStoreIsKeptIfARollbackHasDroppedOnlyItsLastCommit) {
+  MemoryLog log;
+  ClusterRecord record;
+  record.epoch = 7;
+  const auto commit = [&] {
+    log.Append(NextEntry(log.last(), record.epoch, 1));
+    AdvanceRecord(log.last(), /*acknowledges=*/true, &record);
+  };
+  const auto next_term = [](ClusterRecord from) {
+    ++from.epoch;
+    AdvanceRecord(NextEntry(from.last, from.epoch, 2).id, /*acknowledges=*/false, &from);
+    return from;
+  };
+  commit();
+  const ClusterRecord backup = record;
+  commit();
+  EXPECT_TRUE(LeaderHasLog(next_term(record), log, backup));
+  EXPECT_FALSE(LeaderHasLog(next_term(backup), log, backup));
+  // The noted record is the only evidence after the log was lost.
+  EXPECT_TRUE(LeaderHasLog(next_term(record), MemoryLog(), record));
+  EXPECT_FALSE(LeaderHasLog(next_term(backup), MemoryLog(), record));
+}
+
+TEST(DiscardTest, RetainedWriteAheadLogsAreNoRoomForACopy) {
+  const testing::TempFolder temporary;
+  const auto data = DataDir::Open(temporary.path() + "/data");
+  ASSERT_TRUE(data.ok()) << data.status();
+  const ClusterFolder folder(**data);
+  ASSERT_TRUE(folder.Prepare().ok());
+  std::filesystem::create_directories((*data)->db_path());
+  testing::WriteFile((*data)->db_path() + "/000001.sst", std::string(1, 'x'));
+  testing::WriteFile((*data)->db_path() + "/000002.log", std::string(10, 'x'));
+  testing::WriteFile(folder.log_path() + "/1.log", std::string(100, 'x'));
+  const auto used_bytes = [&] {
+    uint64_t bytes = 0;
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(temporary.path())) {
+      if (entry.is_regular_file()) bytes += entry.file_size();
+    }
+    return bytes;
+  };
+  const uint64_t expected = used_bytes() - folder.DiscardableBytes();
+  ASSERT_TRUE(folder.DiscardStore().ok());
+  ASSERT_TRUE(folder.Prepare().ok());
+  EXPECT_EQ(used_bytes(), expected);
 }
 
 // The upgraded broker a has claimed a term from c. b is the third broker.

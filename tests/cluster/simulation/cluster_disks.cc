@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/cluster/discard.h"
 #include "tests/cluster/simulation/sim_cluster.h"
 
 namespace penstock::broker::cluster_sim {
@@ -40,6 +41,7 @@ Span SimCluster::NextBacklog(int leader) {
 bool SimCluster::CanFreeSpace() {
   int in_sync = 0;
   for (int broker = 0; broker < kBrokers; ++broker) {
+    if (!tree_.Contains(record_.last, log(broker).last())) return false;
     if (responds(broker) && IsIntact(broker) && HasSynced(broker, record_.last)) ++in_sync;
   }
   return !rolled_back() && in_sync >= 2 && Backlog(record_.last) == 0;
@@ -53,7 +55,10 @@ void SimCluster::OnFullDisk(int broker) {
   const auto still_waits = [this, broker, life = Of(broker).life] {
     return node(broker).awaits_space && Of(broker).life == life;
   };
-  for (int leader = 0; leader < kBrokers; ++leader) AskToDiscard(broker, leader, /*is_closed=*/true, still_waits);
+  for (int leader = 0; leader < kBrokers; ++leader) {
+    if (replica(leader) != nullptr) node(leader).member.peers->OnEnd(Of(broker).life);
+    AskToDiscard(broker, leader, /*is_closed=*/true, still_waits);
+  }
   loop_.After(kSecond, [this, broker, still_waits] {
     if (still_waits()) Open(broker);
   });
@@ -73,17 +78,17 @@ void SimCluster::AskToDiscard(int follower, int leader, bool is_closed, const st
   In(leader, Of(leader).life, now() + kApprovalTime, [=, this](Broker&) {
     if (node(leader).integrity->health() != StoreHealth::kIntact) return;
     if (!approval.TryGrant(*node(leader).member.peers, now())) return Count("refused discards", follower);
-    if (still_waits()) Discard(follower, replica(leader)->record());
+    if (still_waits()) Discard(follower, replica(leader)->record(), is_closed);
   });
 }
 
-// CheckLeaderHasLog, ClusterFolder::DiscardStore
-void SimCluster::Discard(int broker, const ClusterRecord& record) {
+// DiscardFullStore, Uplink::LookAtFetch
+void SimCluster::Discard(int broker, const ClusterRecord& record, bool is_closed) {
   const MemoryLog& own = log(broker);
-  const ClusterRecord& noted = node(broker).noted;
-  const uint64_t sequence = std::max(own.base().sequence + 1, own.last().sequence) - 1;
-  const LogPosition position = PositionOf(own.At(sequence), EpochStartsOf(own, sequence, noted.epoch_starts, 1));
-  if (record.epoch < noted.epoch || !HistoryContains(record, position)) return;
+  if (is_closed) {
+    if (!LeaderHasLog(record, own, node(broker).noted)) return;
+    Expect(tree_.Contains(record.last, own.last()), "a full broker discards no entry that the leader lacks");
+  }
   if (!HasIntactReplica(broker)) return;  // outside the guarantees: all other stores have undetected corruption
   if (const CommitId synced = own.At(own.synced()); !rolled_back() && tree_.Contains(record_.last, synced)) {
     size_t copies = lost_disks_.size();

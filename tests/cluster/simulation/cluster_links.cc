@@ -29,7 +29,7 @@ void SimCluster::Step(int broker) {
     Link(broker, to, [this, broker, to, entries] {
       if (node(to).member.leader != id(broker)) return;
       OnLeader(to, Followers::Follower::State::kFollows);
-      if (node(to).member.fetch != 0 && PrefersCopy(to)) return;
+      if ((node(to).member.fetch != 0 || node(to).member.fetch_failed) && PrefersCopy(to)) return;
       const auto overflows = [&](const Entry& entry) { return Backlog(entry.id) > DiskSize(to); };
       if (log(to).Has(entries.before) && std::ranges::any_of(entries.entries, overflows)) return OnFullDisk(to);
       node(to).member.fed |= entries.epoch == replica(to)->record().epoch && log(to).Has(entries.before);
@@ -53,7 +53,7 @@ void SimCluster::TendUplink(int broker) {
   const BrokerId named = found.leader == id(broker) || found.halt != Halt::kNone ? BrokerId() : found.leader;
   if (std::exchange(member.leader, named) != named) {
     member.fetch = 0;
-    member.suspects_leader = false;
+    member.suspects_leader = member.fetch_failed = false;
     member.report_at = member.fetch_at = now();
   }
   if (now() < member.report_at) return;
@@ -68,6 +68,7 @@ void SimCluster::TendUplink(int broker) {
   report.set_recently_short(node(broker).disk >= DiskLevel::kRecentlyShort);
   if (own.sees_rollback()) report.set_stale_epoch(found.epoch);
   Link(broker, to, [this, broker, to, message] {
+    if (node(broker).awaits_space) return;  // its stream has ended
     node(to).member.peers->OnMessage(Of(broker).life, message, 0, applied(to), now());
   });
 }
@@ -104,6 +105,7 @@ void SimCluster::OnLeader(int follower, Followers::Follower::State verdict) {
       verdict == Verdict::kFollows && (self.integrity->health() != StoreHealth::kIntact || PrefersCopy(follower));
   if (!may_copy || (verdict != Verdict::kNeedsCopy && !wants_copy)) {
     self.member.fetch = 0;
+    self.member.fetch_failed = false;
   } else if (self.member.fetch == 0 && now() >= self.member.fetch_at) {
     Fetch(follower, Find(self.member.leader));
   }
@@ -160,8 +162,9 @@ void SimCluster::OnFailedFetch(int follower, const absl::Status& status) {
   Count(is_corrupt ? "corrupt copies rejected" : "failed copies", follower);
   member.fetch = 0;
   member.fetch_at = is_corrupt && !member.suspects_leader ? now() : now() + 5 * kSecond;
+  member.fetch_failed = true;
+  if (absl::IsFailedPrecondition(status) || (is_corrupt && member.suspects_leader)) member.avoids_replay = false;
   member.suspects_leader |= is_corrupt;
-  member.avoids_replay = false;
 }
 
 }  // namespace penstock::broker::cluster_sim

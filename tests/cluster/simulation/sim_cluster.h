@@ -67,6 +67,7 @@ class SimCluster final : public ClusterWorld {
     uint64_t fetch = 0;  // identifies the running fetch
     Span fetch_at = 0;
     bool suspects_leader = false;
+    bool fetch_failed = false;
     bool avoids_replay = false;
     Span next_handover = 0;
   };
@@ -120,7 +121,8 @@ class SimCluster final : public ClusterWorld {
   void SetBacklogTrend(Trend trend) { trend_ = trend; }
   // A defect, to test the oracle.
   void IgnoreFollowersDisks() { ignores_followers_disks_ = true; }
-  // The backlog is gone and two replicas are in sync, so a third must recover from a full disk without help.
+  // The backlog is gone and two replicas are in sync, so a third must recover from a full disk without help,
+  // unless its log ends with an entry that was never committed.
   bool CanFreeSpace();
 
   // --- the oracle: cluster_oracle.cc ---
@@ -176,7 +178,7 @@ class SimCluster final : public ClusterWorld {
   Span NextBacklog(int leader);
   void OnFullDisk(int broker);
   void AskToDiscard(int follower, int leader, bool is_closed, const std::function<bool()>& still_waits);
-  void Discard(int broker, const ClusterRecord& record);
+  void Discard(int broker, const ClusterRecord& record, bool is_closed);
 
   // cluster_oracle.cc
   void JudgeChange(const ClusterRecord& change) override;
