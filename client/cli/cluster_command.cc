@@ -1,5 +1,7 @@
 #include <algorithm>
+#include <optional>
 #include <set>
+#include <utility>
 
 #include "absl/time/clock.h"
 #include "client/cli/cluster_choice.h"
@@ -20,18 +22,49 @@ constexpr absl::Duration kOwnViewTime = absl::Seconds(3);
 constexpr absl::Duration kResumeTimeout = absl::Minutes(1);
 constexpr absl::Duration kResumePollInterval = absl::Milliseconds(200);
 
-absl::StatusOr<int> ShowCluster(CommandContext& context, const v1::GetClusterRequest& request) {
-  ASSIGN_OR_RETURN(const v1::GetClusterResponse response, Call(context, &ClusterStub::GetCluster, request));
-  const v1::Cluster cluster = WithLeaderProblems(response.cluster());
-  RETURN_IF_ERROR(PrintMessage(context, cluster, cluster.leader(),
-                               [&] { return ClusterReport(cluster, context.Now(), context.MakeTableOptions()); }));
-  return cluster.problems().empty() ? kExitOk : kExitFailed;
-}
-
 absl::StatusOr<std::unique_ptr<Connection>> ConnectTo(const CommandContext& context, const std::string& endpoint) {
   ClientOptions options = context.MakeClientOptions();
   options.broker = endpoint;
   return Connection::Open(options, context.broker_version);
+}
+
+// What another broker reports about one partition. Absent: it does not respond.
+std::optional<v1::Cluster> AskOwnView(const CommandContext& context, const v1::ClusterBroker& broker, int partition) {
+  const auto connection = ConnectTo(context, broker.endpoint());
+  if (!connection.ok()) return std::nullopt;
+  v1::GetClusterRequest request;
+  request.set_own_view(true);
+  const auto response = (*connection)->Call(&ClusterStub::GetCluster, request, kOwnViewTime);
+  if (!response.ok() || response->cluster().seen_by() != broker.name()) return std::nullopt;
+  const v1::Cluster& view = response->cluster();
+  if (partition < view.partitions_size()) return view.partitions(partition);
+  return partition == 0 ? std::optional(view) : std::nullopt;
+}
+
+// Only a leader hears from the other brokers. If none can lead, the operator needs to know which data is left.
+void AddRunningBrokers(const CommandContext& context, v1::Cluster* cluster) {
+  const bool divided = !cluster->partitions().empty();
+  for (int number = 0; number < std::max(cluster->partitions_size(), 1); ++number) {
+    v1::Cluster& partition = divided ? *cluster->mutable_partitions(number) : *cluster;
+    if (IsLed(partition) || partition.data().last_sequence() >= partition.commit_sequence()) continue;
+    for (v1::ClusterBroker& broker : *partition.mutable_brokers()) {
+      const auto view = broker.name() == partition.seen_by() ? partition : AskOwnView(context, broker, number);
+      if (!view) continue;
+      if (broker.role() == v1::ClusterBroker::ROLE_UNSPECIFIED) broker.set_role(v1::ClusterBroker::ROLE_WAITS);
+      cluster->add_notices(fmt::format(
+          "{}broker {} is running, and has {} of {} commits", divided ? fmt::format("partition {}: ", number) : "",
+          broker.name(), FormatCount(view->data().last_sequence()), FormatCount(partition.commit_sequence())));
+    }
+  }
+}
+
+absl::StatusOr<int> ShowCluster(CommandContext& context, const v1::GetClusterRequest& request) {
+  ASSIGN_OR_RETURN(const v1::GetClusterResponse response, Call(context, &ClusterStub::GetCluster, request));
+  v1::Cluster cluster = WithLeaderProblems(response.cluster());
+  if (!request.own_view()) AddRunningBrokers(context, &cluster);
+  RETURN_IF_ERROR(PrintMessage(context, cluster, cluster.leader(),
+                               [&] { return ClusterReport(cluster, context.Now(), context.MakeTableOptions()); }));
+  return cluster.problems().empty() ? kExitOk : kExitFailed;
 }
 
 // Asks the brokers of --endpoint. Each has to answer, since it may be the one with the data. A rebuild also asks those
@@ -147,12 +180,38 @@ absl::Status ApplyPlan(CommandContext& context, const std::vector<ClusterAnswer>
   return PrintMessage(context, all, all.leader(), [&] { return text; });
 }
 
+// --accept-loss gives up the data of brokers that are lost, not that of running brokers which --endpoint omits.
+absl::Status CheckOmittedBrokers(CommandContext& context, const std::vector<ClusterAnswer>& answers,
+                                 const Beginning& step) {
+  if (step.request.kind() != v1::BeginClusterRequest::KIND_ANEW || !step.request.accept_loss()) return absl::OkStatus();
+  const v1::Cluster& chosen = step.beginner.cluster;
+  const bool is_empty = chosen.data().last_sequence() == 0;
+  // Restored or foreign data is meant to replace the cluster's.
+  if (IsLed(chosen) || (!is_empty && chosen.data().state() != v1::ClusterData::STATE_FITS)) return absl::OkStatus();
+  const auto position = [](const v1::ClusterData& data) { return std::pair(data.last_epoch(), data.last_sequence()); };
+  for (const v1::ClusterBroker& broker : chosen.brokers()) {
+    const auto is_it = [&](const ClusterAnswer& answer) { return answer.cluster.seen_by() == broker.name(); };
+    if (std::ranges::any_of(answers, is_it)) continue;
+    const auto view = AskOwnView(context, broker, static_cast<int>(step.request.partition()));
+    if (!view && is_empty) {
+      context.Note(Printable(fmt::format("warning: broker {} has no data, and broker {}, which may have some, is down",
+                                         chosen.seen_by(), broker.name())));
+    }
+    if (!view || position(view->data()) <= position(chosen.data()) || (view->data().corrupt() && !is_empty)) continue;
+    return absl::FailedPreconditionError(fmt::format(
+        "broker {} is running and has newer data than {}. Add {} to --endpoint; to discard its data, stop it",
+        broker.name(), chosen.seen_by(), broker.endpoint()));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& request, std::optional<int> only,
                      const std::string& from = "") {
   const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
   ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, rebuilds));
   ASSIGN_OR_RETURN(const std::vector<Beginning> plan, PlanBeginning(answers, request, only, from));
   RETURN_IF_ERROR(CheckBackupsBeforeBegin(context, answers, plan));
+  for (const Beginning& step : plan) RETURN_IF_ERROR(CheckOmittedBrokers(context, answers, step));
   return ApplyPlan(context, answers, plan, rebuilds ? "rebuilt" : "bootstrapped");
 }
 

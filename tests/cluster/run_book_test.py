@@ -143,12 +143,14 @@ class Running(ClusterCase):
     def test_a_leader_that_is_short_of_space_hands_over(self):
         cluster = self.begin(*PATIENT)
         leader = cluster.await_well()
-        short = self.others(leader)[0]
+        short, third = self.others(leader)
         cluster.end(short)
         cluster.launch(short, [*cluster.command(short), "--disk.watermark", "1000TiB"])
         self.await_problem(f"the disk of broker {short} is nearly full")
         cluster.await_well()
-        cluster.penstock("cluster", "lead", short)
+        cluster.end(third)
+        until(f"{short} leads", lambda: cluster.penstock("cluster", "lead", short).returncode == 0)
+        cluster.start(third)
         until("it has handed over", lambda: "handing over" in cluster.log(short).rsplit("--- start", 1)[1])
         cluster.await_well(*self.others(short))
         self.enqueue()

@@ -107,6 +107,11 @@ void Assessor::AddRedundancy(const etcd::Snapshot& etcd, bool on_loopback, Span 
        CheckRedundancy(brokers, std::max(record.copies, parts_.options.copies), on_loopback)) {
     is_minimal ? cluster->add_notices(problem) : cluster->add_problems(problem);
   }
+  // Enqueues stop when commits depend on a follower that is short of space.
+  for (size_t i = 0; i < brokers.size(); ++i) {
+    const Peers::Peer* const peer = parts_.peers.Find(record.brokers[i].id, now);
+    if (peer != nullptr && peer->short_of_space) brokers[i].in_sync = false;
+  }
   Findings findings;
   *cluster->mutable_fault_tolerance() =
       AssessFaultTolerance({brokers, VotersOf(etcd), record.copies, parts_.options.copies}, &findings);
