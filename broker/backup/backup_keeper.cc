@@ -262,15 +262,20 @@ absl::Status BackupKeeper::UpdateFreshness(const BackupHistory& history) {
   }
   // Another installation's backups protect nothing.
   const bool is_own = CheckOwner(kDefaultFolder).ok();
-  backup::Freshness freshness =
-      backup::ReadFreshness(options_.dir, options_.offsite_max_age, [&, live = live_](const std::string& name) {
-        if (!is_own) return backup::Standing::kSuperseded;
-        // A backup may be gone while its off-site copy remains.
-        return std::max(worst[name], live.StandingOf(backup::CommitInName(name), history));
-      });
+  const auto standing_of = [&, live = live_](const std::string& name) {
+    if (!is_own) return backup::Standing::kSuperseded;
+    // A backup may be gone while its off-site copy remains.
+    return std::max(worst[name], live.StandingOf(backup::CommitInName(name), history));
+  };
+  backup::Freshness freshness = backup::ReadFreshness(options_.dir, options_.offsite_max_age, standing_of);
   if (!is_own) freshness.offsite = 0;
-  const absl::Status marked =
-      freshness.abandoned ? backup::MarkAbandoned(options_.dir, freshness.abandoned_name) : absl::OkStatus();
+  absl::Status marked;
+  if (freshness.abandoned) {
+    // A restored copy that ran with this backup.dir may have marked a backup of this data.
+    const bool is_current = !in_cluster_ && standing_of(freshness.newest_name) == backup::Standing::kCurrent;
+    marked =
+        is_current ? backup::UnmarkAbandoned(options_.dir) : backup::MarkAbandoned(options_.dir, freshness.newest_name);
+  }
   MutexLock lock(mu_);
   figures_.freshness = std::move(freshness);
   freshness_known_ = true;
@@ -414,12 +419,12 @@ void BackupKeeper::CreateIfDue(const backup::Freshness& freshness) {
     if (!freshness_known_ || figures_.running) return;
     epoch = epoch_;
     const bool is_first = backed_up_epoch_ != epoch;
-    // Only once per epoch for an abandoned backup: an original and its restored copy would never stop replacing each
-    // other's.
-    const bool is_urgent = freshness.complete == 0 && (freshness.abandoned ? is_first : has_schedule);
+    // An original and its restored copy must not keep replacing each other's backups, so the copy does it only once.
+    const bool is_of_copy = freshness.abandoned && backup::CommitInName(freshness.newest_name).epoch > epoch;
+    const bool is_urgent = freshness.complete == 0 && (freshness.abandoned ? is_first || is_of_copy : has_schedule);
     if (is_urgent ? start < next_urgent_ : !has_schedule || start < next_scheduled_) return;
     // The operator may still need the older backups to correct a recovery.
-    if (is_urgent && is_first) keep = 0;
+    if (is_urgent && (is_first || is_of_copy)) keep = 0;
     next_scheduled_ = next_urgent_ = absl::InfiniteDuration();
   }
   const absl::Duration retry = has_schedule ? std::min(options_.every, kScheduleRetry) : kScheduleRetry;

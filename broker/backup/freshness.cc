@@ -64,8 +64,8 @@ Freshness ReadFreshness(const std::string& backup_dir, absl::Duration max_age,
     if (standing == Standing::kCurrent && !IsMarkedCorrupt(set, newest)) {
       freshness.Merge(absl::ToUnixSeconds(newest.time), 0);
     }
+    freshness.newest_name = newest.name;
     freshness.abandoned = standing == Standing::kAbandoned;
-    if (freshness.abandoned) freshness.abandoned_name = newest.name;
   }
   // Written by deploy/offsite/penstock-offsite.
   if (const std::string record = backup_dir + "/.offsite"; FileExists(record).value_or(false)) {
@@ -83,5 +83,7 @@ absl::Status MarkAbandoned(const std::string& backup_dir, const std::string& nam
   if (ReadAbandonedMark(set) == name) return absl::OkStatus();
   return ReplaceFile(rocksdb::Env::Default(), set, "ABANDONED", fmt::format("name={}\n", name));
 }
+
+absl::Status UnmarkAbandoned(const std::string& backup_dir) { return RemoveFile(backup_dir + "/default/ABANDONED"); }
 
 }  // namespace penstock::broker::backup

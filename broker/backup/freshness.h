@@ -16,8 +16,8 @@ struct Freshness {
   int64_t complete = 0;            // the start of the newest complete backup, if it is current
   int64_t offsite = 0;             // the start of the last one that was copied, unless it is abandoned
   absl::Duration offsite_max_age;  // 0: no copy is expected
-  std::string abandoned_name;      // of this broker's newest complete backup, if it is abandoned
-  bool abandoned = false;          // whether that of any broker is
+  std::string newest_name;         // of this broker's newest complete backup
+  bool abandoned = false;          // whether that of any broker is abandoned
 
   // Takes the later times. Ignores those in the future, which would suppress backups and alerts.
   void Merge(int64_t other_complete, int64_t other_offsite);
@@ -32,6 +32,7 @@ Freshness ReadFreshness(const std::string& backup_dir, absl::Duration max_age,
 
 // Tells penstock-offsite not to copy this backup.
 absl::Status MarkAbandoned(const std::string& backup_dir, const std::string& name);
+absl::Status UnmarkAbandoned(const std::string& backup_dir);
 
 }  // namespace penstock::broker::backup
 

@@ -31,7 +31,10 @@ absl::Status LiveData::RecordForks(const std::string& set, const std::vector<Bac
     const auto is_kept = [&](const BackupSummary& backup) { return history.Contains(backup.note.applied); };
     if (!std::ranges::all_of(backups, is_kept)) RETURN_IF_ERROR(WriteFork(set, start));
   }
-  return absl::OkStatus();
+  // This data is still in use, so a recovery from it was a test, unless the newest backup continues that recovery.
+  // A replica cannot tell, because it may be catching up.
+  if (in_cluster || backups.empty() || backups.back().note.applied.epoch > commit.epoch) return absl::OkStatus();
+  return DropForksAfter(set, commit.epoch);
 }
 
 }  // namespace penstock::broker::backup

@@ -126,16 +126,10 @@ class Restore {
     history_ = latest_history_ = BackupHistory(forks);
     const BackupSummary& first = candidates->front();
     if (!history_.Contains(logged)) {
-      if (!by_id_ && !HasTarget()) {
-        return absl::FailedPreconditionError(fmt::format(
-            "--logs names a data directory that a later recovery has rolled back to commit {0}. Pass the logs of the "
-            "recovered directory, or add --until {0}. To restore the rolled-back state, add --backup ID",
-            history_.recovered_sequence()));
-      }
       history_ = BackupHistory(forks, logged.epoch);
+      if (!by_id_ && !HasTarget()) return RejectAbandonedLogs();
     } else if (request_.logs.empty() && request_.until && request_.until->time) {
       history_ = BackupHistory();  // whichever was live at that time
-      return absl::OkStatus();
     }
     if (by_id_) {
       if (!history_.Contains(first.note.applied)) history_ = BackupHistory(forks, first.note.applied.epoch);
@@ -151,6 +145,18 @@ class Restore {
         "the suitable backups in {} have commits that a recovery rolled back; use another backup set, or add --backup "
         "ID to restore one of them",
         repository_.path()));
+  }
+
+  absl::Status RejectAbandonedLogs() const {
+    std::string id = "ID";
+    for (const BackupSummary& backup : repository_.List()) {
+      if (history_.Contains(backup.note.applied)) id = std::to_string(backup.id);
+    }
+    return absl::FailedPreconditionError(fmt::format(
+        "--logs names a data directory that a later recovery has rolled back to commit {0}. To restore all commits of "
+        "this directory, for example because that recovery was only a test, add --backup {1}. Otherwise, pass the logs "
+        "of the recovered directory, or repeat that recovery with --until {0}",
+        latest_history_.recovered_sequence(), id));
   }
 
   absl::Status RejectAbandoned(const BackupSummary& backup, bool is_discarded) const {
@@ -258,12 +264,12 @@ class Restore {
     const std::string_view point =
         latest_history_.Contains(result.applied) ? "that point" : "that point, which a later recovery has rolled back";
     if (latest && !request_.logs.empty()) {
-      return absl::FailedPreconditionError(
-          fmt::format("the logs of the lost data directory end with commit {} at {}, but replay from backup {} reaches "
-                      "only commit {} at {}: a log in between is missing or corrupt, or an older backup is needed "
-                      "(--backup). {}To restore up to {}: --until {}",
-                      result.logged.sequence, TimeOf(result.logged), report_.backup, result.applied.sequence,
-                      TimeOf(result.applied), gap, point, result.applied.sequence));
+      return absl::FailedPreconditionError(fmt::format(
+          "the logs of the lost data directory end with commit {} at {}, but replay from backup {} reaches "
+          "only commit {} at {}: a log in between is missing or corrupt (storage compact --delete-archived-logs "
+          "deletes them), or an older backup is needed (--backup). {}To restore up to {}: --until {}",
+          result.logged.sequence, TimeOf(result.logged), report_.backup, result.applied.sequence,
+          TimeOf(result.applied), gap, point, result.applied.sequence));
     }
     return absl::FailedPreconditionError(
         fmt::format("the logs reach only commit {} at {}, which may not be the last commit before the recovery target. "

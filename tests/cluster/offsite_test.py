@@ -207,6 +207,14 @@ class Directory(OffsiteCase):
         self.shell(self.PUSH)
         corrupt(next((self.folder / "remote").rglob("CURRENT")))
         self.assertIn("PENSTOCK_OFFSITE_BACKUP", self.shell("penstock-offsite restore offsite: --data-dir b", code=78))
+        self.assertIn("CURRENT: FAILED", self.shell("penstock-offsite pull offsite: pulled", code=1))
+
+    def test_a_restore_explains_that_copies_have_no_logs(self):
+        self.create()
+        self.shell(self.PUSH)
+        self.assertIn("omit --until", self.shell("penstock-offsite restore offsite: --data-dir b --until 99", code=78))
+        self.shell("penstock-offsite pull offsite: pulled")
+        self.assertIn("mean pulled/default?", self.shell("penstock-broker --restore pulled --data-dir b", code=78))
 
     def test_a_site_restored_from_an_older_copy_supersedes_an_abandoned_one(self):
         first = self.create()["name"]

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Complete and scheduled backups, their restore, and `penstock cluster resume`."""
 
+import contextlib
 import json
 import os
 import re
@@ -232,6 +233,7 @@ class Recovery(RecoveryCase):
         now = datetime.now(UTC).isoformat()
         for options in ((), ("--until", "latest"), ("--until", now), ("--logs", self.purged / "db")):
             self.assertEqual(self.refusal("backups", *options), recovered, options)
+        self.assertIn("add --backup 2.", self.restore("backups", "--logs", self.purged / "db").stderr)
         self.assertRegex(self.restore("backups", "--until", "9999").stderr, f"--until {recovered}$")
         self.assertEqual(self.restored("backups", "--until", recovered), recovered)
         self.assertGreater(int(self.restored("backups", "--backup", "2")), int(recovered))
@@ -260,11 +262,6 @@ class Recovery(RecoveryCase):
         self.task = self.enqueue()
         self.create()
 
-    def test_a_return_to_the_original_directory_makes_its_history_the_latest(self):
-        self.return_to_the_original()
-        self.restart_from_backup()
-        self.has(self.task)
-
     def test_a_discarded_recovery_is_restored_only_by_its_id(self):
         self.return_to_the_original()
         discarded = self.restored("backups", "--backup", "3")
@@ -273,11 +270,13 @@ class Recovery(RecoveryCase):
             (self.backups / f"default/manifests/{number}").unlink()
         self.assertIn("backup 4 belongs to a recovery that was discarded", self.restore("backups").stderr)
 
-    def test_the_backups_and_logs_of_a_discarded_recovery_expire_first(self):
+    def test_a_return_to_the_original_directory_makes_its_history_the_latest(self):
         self.return_to_the_original()
         epoch = int(self.create("--keep", "5")["epoch"])
         self.assertEqual([number for _, number in self.listed()], [1, 2, 5, 6, 7])
         self.assertLessEqual(max(int(log.name.split("-")[0]) for log in self.backups.glob("default/log/*")), epoch)
+        self.restart_from_backup()
+        self.has(self.task)
 
     def test_the_schedule_starts_anew_after_a_restore_and_a_repair(self):
         schedule = ("--backup.every", "24h", "--backup.keep", "1")
@@ -290,6 +289,44 @@ class Recovery(RecoveryCase):
         self.start_standalone("a", *schedule)
         self.await_backup("backups", 4)
         self.assertEqual([number for _, number in self.listed()], [1, 2, 3, 4])
+
+
+class Drill(RecoveryCase):
+    def test_the_original_wins_over_copies_that_ran_with_its_backup_dir(self):
+        cluster = self.make("--backup.dir", "backups", "--backup.keep-logs", "1h", brokers=2)
+        backups = cluster.folder / "backups/default"
+        mark = backups / "ABANDONED"
+
+        def is_marked():
+            manifest = max(backups.glob("manifests/*[0-9]")).read_text()
+            with contextlib.suppress(FileNotFoundError):
+                return any(backups.glob("FORK.*[0-9]")) and mark.read_text() in manifest
+
+        self.start_standalone("a")
+        self.purge_after_a_backup()
+        for number in (3, 5):
+            self.restore_into("b", "backups/default", "--until", self.before_purge)
+            # The brokers take turns, because a backup that finds the set locked is retried only after a minute.
+            cluster.send("a", signal.SIGSTOP)
+            self.start_standalone("b")
+            self.await_backup("backups", number)
+            self.ok("backup", "verify", str(number), at="b")
+            cluster.send("a", signal.SIGCONT)
+            self.await_backup("backups", number + 1)
+            cluster.send("a", signal.SIGSTOP)
+            until("the copy marks the original's backup", is_marked)
+            cluster.lose_disk("b")
+            cluster.send("a", signal.SIGCONT)
+            until("the original removes the marks", lambda: not any(backups.glob("FORK.*[0-9]")) and not mark.exists())
+            self.ok("backup", "verify", str(number + 1), at="a")
+        task = self.enqueue(at="a")
+        cluster.end("a")
+        self.assertEqual(json.loads(self.restore("backups").stdout)["backup_id"], 6)
+        self.restored("backups", "--logs", cluster.data("a/db"))
+        cluster.lose_disk("a")
+        cluster.data("restored").rename(cluster.data("a"))
+        self.start_standalone("a")
+        self.has(task)
 
 
 class ClusterRecovery(RecoveryCase):

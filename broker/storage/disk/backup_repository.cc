@@ -321,7 +321,10 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenExisting
   std::error_code error;
   if (!std::filesystem::exists(path + "/BACKUPS", error)) {
     if (error) return BackupFolderError(fmt::format("cannot read {}", path), error.value());
-    return absl::FailedPreconditionError(fmt::format("{} is not a backup directory: it has no BACKUPS file", path));
+    const std::filesystem::path set = std::filesystem::path(path) / "default";
+    return absl::FailedPreconditionError(
+        fmt::format("{} is not a backup directory: it has no BACKUPS file{}", path,
+                    std::filesystem::exists(set / "BACKUPS", error) ? "; did you mean " + set.string() + "?" : ""));
   }
   absl::StatusOr<std::unique_ptr<BackupRepository>> locked = Open(path, 0);
   // Without the lock, a concurrent deletion fails the restore, which verifies every file.
