@@ -414,13 +414,14 @@ void BackupKeeper::CreateIfDue(const backup::Freshness& freshness) {
   const absl::Duration start = ElapsedNow();
   uint64_t epoch = 0;
   uint32_t keep = options_.keep;
+  bool is_of_copy = false;
   {
     MutexLock lock(mu_);
     if (!freshness_known_ || figures_.running) return;
     epoch = epoch_;
     const bool is_first = backed_up_epoch_ != epoch;
     // An original and its restored copy must not keep replacing each other's backups, so the copy does it only once.
-    const bool is_of_copy = freshness.abandoned && backup::CommitInName(freshness.newest_name).epoch > epoch;
+    is_of_copy = freshness.abandoned && backup::CommitInName(freshness.newest_name).epoch > epoch;
     const bool is_urgent = freshness.complete == 0 && (freshness.abandoned ? is_first || is_of_copy : has_schedule);
     if (is_urgent ? start < next_urgent_ : !has_schedule || start < next_scheduled_) return;
     // The operator may still need the older backups to correct a recovery.
@@ -430,11 +431,13 @@ void BackupKeeper::CreateIfDue(const backup::Freshness& freshness) {
   const absl::Duration retry = has_schedule ? std::min(options_.every, kScheduleRetry) : kScheduleRetry;
   CreateComplete(
       "", has_schedule ? "scheduled" : "after recovery", keep, [](uint64_t, bool) {},
-      [this, start, epoch, retry](const auto& made) {
+      [this, start, epoch, retry, is_of_copy](const auto& made) {
         MutexLock lock(mu_);
         if (made.ok()) backed_up_epoch_ = epoch;
         next_scheduled_ = made.ok() ? start + options_.every : ElapsedNow() + retry;
-        next_urgent_ = ElapsedNow() + (made.ok() ? kFreshnessInterval : retry);
+        // The set may still be locked by the copy whose backup this one replaces.
+        const bool is_soon = made.ok() || (is_of_copy && absl::IsUnavailable(made.status()));
+        next_urgent_ = ElapsedNow() + (is_soon ? kFreshnessInterval : retry);
       });
 }
 

@@ -23,11 +23,6 @@ bool IsMarkedCorrupt(const std::string& set, const BackupManifest& manifest) {
   return false;
 }
 
-std::string ReadAbandonedMark(const std::string& set) {
-  if (!FileExists(set + "/ABANDONED").value_or(false)) return "";
-  return TextOf(ParseFields(ReadWholeFile(set + "/ABANDONED").value_or("")), "name");
-}
-
 }  // namespace
 
 void Freshness::Merge(int64_t other_complete, int64_t other_offsite) {

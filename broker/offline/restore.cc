@@ -160,13 +160,14 @@ class Restore {
   }
 
   absl::Status RejectAbandoned(const BackupSummary& backup, bool is_discarded) const {
-    if (is_discarded) {
-      return absl::FailedPreconditionError(
-          fmt::format("backup {} belongs to a recovery that was discarded, and {} has no later complete backup; choose "
-                      "one with --backup ID",
-                      backup.id, repository_.path()));
+    if (history_.Contains(backup.note.applied)) {
+      const bool is_marked = !backup.note.name.empty() && backup.note.name == ReadAbandonedMark(repository_.path());
+      if (!is_discarded && !is_marked) return absl::OkStatus();
+      return absl::FailedPreconditionError(fmt::format(
+          "backup {} has commits that its broker has abandoned, and {} has no later complete backup; choose "
+          "one with --backup ID",
+          backup.id, repository_.path()));
     }
-    if (history_.Contains(backup.note.applied)) return absl::OkStatus();
     return absl::FailedPreconditionError(fmt::format(
         "backup {0} has commits that a later recovery rolled back, and {1} has no complete backup from after it. Use "
         "a newer backup of another broker, or repeat that recovery with --until {2}. To restore the rolled-back "

@@ -268,7 +268,7 @@ class Recovery(RecoveryCase):
         self.assertIn(json.loads(self.restore("backups", "--until", discarded).stdout)["backup_id"], (1, 2))
         for number in (5, 6):
             (self.backups / f"default/manifests/{number}").unlink()
-        self.assertIn("backup 4 belongs to a recovery that was discarded", self.restore("backups").stderr)
+        self.assertIn("backup 4 has commits that its broker has abandoned", self.restore("backups").stderr)
 
     def test_a_return_to_the_original_directory_makes_its_history_the_latest(self):
         self.return_to_the_original()
@@ -306,12 +306,22 @@ class Drill(RecoveryCase):
         self.purge_after_a_backup()
         for number in (3, 5):
             self.restore_into("b", "backups/default", "--until", self.before_purge)
-            # The brokers take turns, because a backup that finds the set locked is retried only after a minute.
+            # The brokers take turns, so that the copy never finds the set locked.
             cluster.send("a", signal.SIGSTOP)
             self.start_standalone("b")
             self.await_backup("backups", number)
             self.ok("backup", "verify", str(number), at="b")
-            cluster.send("a", signal.SIGCONT)
+            cluster.send("b", signal.SIGSTOP)
+            with locked(backups):
+                cluster.send("a", signal.SIGCONT)
+                until(
+                    "the original finds the set locked",
+                    lambda: "backup failed" in cluster.penstock("status", at="a").stdout,
+                )
+                until("it marks the copy's backup", is_marked)
+                shutil.copytree(backups, cluster.folder / f"snapshot-{number}/default")
+            cluster.send("b", signal.SIGCONT)
+            self.assertIn("its broker has abandoned", self.restore(f"snapshot-{number}").stderr)
             self.await_backup("backups", number + 1)
             cluster.send("a", signal.SIGSTOP)
             until("the copy marks the original's backup", is_marked)

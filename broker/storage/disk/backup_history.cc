@@ -86,6 +86,11 @@ absl::Status DropForksAfter(const std::string& directory, uint64_t epoch) {
   return absl::OkStatus();
 }
 
+std::string ReadAbandonedMark(const std::string& set) {
+  if (!FileExists(set + "/ABANDONED").value_or(false)) return "";
+  return TextOf(ParseFields(ReadWholeFile(set + "/ABANDONED").value_or("")), "name");
+}
+
 bool IsDiscarded(const BackupSummary& backup, const std::vector<BackupSummary>& set,
                  const std::vector<HistoryFork>& forks) {
   uint64_t first_epoch = backup.note.applied.epoch;  // of the later backups

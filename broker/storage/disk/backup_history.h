@@ -47,6 +47,9 @@ absl::StatusOr<std::vector<HistoryFork>> ReadForks(const std::string& directory)
 absl::Status WriteFork(const std::string& directory, const HistoryFork& fork);
 absl::Status DropForksAfter(const std::string& directory, uint64_t epoch);
 
+// The name of the last complete backup that a broker has found abandoned; empty: none.
+std::string ReadAbandonedMark(const std::string& set);
+
 // Whether `backup` belongs to a recovery that was discarded by a return to the data from before it. A later backup of
 // the set then has a lower epoch, and DropForksAfter has removed the fork between the two.
 bool IsDiscarded(const BackupSummary& backup, const std::vector<BackupSummary>& set,
