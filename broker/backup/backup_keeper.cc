@@ -62,10 +62,15 @@ v1::Backup DamagedBackup(uint32_t id, const std::string& path) {
   return out;
 }
 
-v1::ListBackupsResponse ToProto(const BackupCatalog& catalog, const std::string& path) {
+absl::StatusOr<v1::ListBackupsResponse> ToProto(const BackupCatalog& catalog, const std::string& path) {
+  ASSIGN_OR_RETURN(const std::vector<HistoryFork> forks, ReadForks(path));
+  const BackupHistory history(forks);
   v1::ListBackupsResponse list;
   for (const uint32_t id : catalog.damaged) *list.add_backups() = DamagedBackup(id, path);
-  for (const BackupSummary& backup : catalog.backups) *list.add_backups() = ToProto(backup, path);
+  for (const BackupSummary& backup : catalog.backups) {
+    v1::Backup& listed = *list.add_backups() = ToProto(backup, path);
+    listed.set_abandoned(!history.Contains(backup.note.applied) || IsDiscarded(backup, catalog.backups, forks));
+  }
   return list;
 }
 
@@ -419,7 +424,7 @@ void BackupKeeper::CreateIfDue(const backup::Freshness& freshness) {
     MutexLock lock(mu_);
     if (!freshness_known_ || figures_.running) return;
     epoch = epoch_;
-    const bool is_first = backed_up_epoch_ != epoch;
+    const bool is_first = backed_up_epoch_ < epoch;
     // An original and its restored copy must not keep replacing each other's backups, so the copy does it only once.
     is_of_copy = freshness.abandoned && backup::CommitInName(freshness.newest_name).epoch > epoch;
     const bool is_urgent = freshness.complete == 0 && (freshness.abandoned ? is_first || is_of_copy : has_schedule);
@@ -433,7 +438,7 @@ void BackupKeeper::CreateIfDue(const backup::Freshness& freshness) {
       "", has_schedule ? "scheduled" : "after recovery", keep, [](uint64_t, bool) {},
       [this, start, epoch, retry, is_of_copy](const auto& made) {
         MutexLock lock(mu_);
-        if (made.ok()) backed_up_epoch_ = epoch;
+        if (made.ok()) backed_up_epoch_ = std::max(epoch, made->backup().epoch());
         next_scheduled_ = made.ok() ? start + options_.every : ElapsedNow() + retry;
         // The set may still be locked by the copy whose backup this one replaces.
         const bool is_soon = made.ok() || (is_of_copy && absl::IsUnavailable(made.status()));

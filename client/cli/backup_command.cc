@@ -122,6 +122,11 @@ absl::Status CreateBackup(CommandContext& context, const v1::CreateBackupRequest
                       std::to_string(first.backup_id()), [&] { return text; });
 }
 
+Cell StatusOfBackup(const v1::Backup& backup) {
+  if (backup.corrupt()) return {"corrupt", Style::kRed};
+  return backup.abandoned() ? Cell("abandoned", Style::kYellow) : Cell("ok");
+}
+
 absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& request) {
   ListPrinter list(context, "backups");
   const auto show = [&](const v1::ListBackupsRequest& one) {
@@ -129,15 +134,14 @@ absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& 
     for (const std::string& problem : response.problems())
       context.Note("the list may be incomplete: " + Printable(problem));
     for (const v1::Backup& backup : response.backups()) {
-      Row row = {
-          {{.title = "ID", .right = true}, {std::to_string(backup.backup_id()), Style::kBold}},
-          {{.title = "CREATED", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
-          {{.title = "SIZE", .right = true}, FormatSize(backup.bytes())},
-          {{.title = "COMMIT", .right = true}, FormatCount(backup.commit_sequence())},
-          {{.title = "STATUS"}, {backup.corrupt() ? "corrupt" : "ok", backup.corrupt() ? Style::kRed : Style::kPlain}},
-          {{.title = "VERSION", .optional = 1}, backup.version()},
-          {{.title = "LABEL", .shrink_to = 10}, backup.label()},
-          {{.title = "PATH", .shrink_to = 12, .optional = 1}, backup.path()}};
+      Row row = {{{.title = "ID", .right = true}, {std::to_string(backup.backup_id()), Style::kBold}},
+                 {{.title = "CREATED", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
+                 {{.title = "SIZE", .right = true}, FormatSize(backup.bytes())},
+                 {{.title = "COMMIT", .right = true}, FormatCount(backup.commit_sequence())},
+                 {{.title = "STATUS"}, StatusOfBackup(backup)},
+                 {{.title = "VERSION", .optional = 1}, backup.version()},
+                 {{.title = "LABEL", .shrink_to = 10}, backup.label()},
+                 {{.title = "PATH", .shrink_to = 12, .optional = 1}, backup.path()}};
       if (!backup.broker().empty()) row.insert(row.end() - 2, {{.title = "BROKER"}, backup.broker()});
       if (one.has_partition()) row.insert(row.begin(), {{.title = "PARTITION"}, std::to_string(one.partition())});
       list.Add(backup, row);

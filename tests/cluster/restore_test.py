@@ -184,6 +184,9 @@ class RecoveryCase(BackupCase):
     def await_backup(self, directory, number):
         until(f"backup {number} is created", (self.cluster.folder / directory / f"default/manifests/{number}").exists)
 
+    def abandoned_ids(self):
+        return [int(number) for number in re.findall(r"(?m)^ *(\d+) .* abandoned ", self.ok("backup", "list"))]
+
     def refusal(self, *arguments):
         ran = self.restore(*arguments)
         self.assertEqual(ran.returncode, 78, ran.stdout)
@@ -218,6 +221,7 @@ class Recovery(RecoveryCase):
         self.recover()
         self.start_standalone("a")
         self.await_backup("backups", 3)
+        self.assertEqual(self.abandoned_ids(), [2])
         self.create("--keep", "3")
         self.assertEqual([number for _, number in self.listed()], [1, 3, 4])
         self.restart_from_backup()
@@ -272,6 +276,7 @@ class Recovery(RecoveryCase):
 
     def test_a_return_to_the_original_directory_makes_its_history_the_latest(self):
         self.return_to_the_original()
+        self.assertEqual(self.abandoned_ids(), [3, 4])
         epoch = int(self.create("--keep", "5")["epoch"])
         self.assertEqual([number for _, number in self.listed()], [1, 2, 5, 6, 7])
         self.assertLessEqual(max(int(log.name.split("-")[0]) for log in self.backups.glob("default/log/*")), epoch)

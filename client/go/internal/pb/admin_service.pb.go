@@ -3986,6 +3986,7 @@ type Backup struct {
 	Broker         string                 `protobuf:"bytes,11,opt,name=broker,proto3" json:"broker,omitempty"`
 	Name           string                 `protobuf:"bytes,12,opt,name=name,proto3" json:"name,omitempty"`
 	Corrupt        bool                   `protobuf:"varint,13,opt,name=corrupt,proto3" json:"corrupt,omitempty"`
+	Abandoned      bool                   `protobuf:"varint,14,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4107,6 +4108,13 @@ func (x *Backup) GetName() string {
 func (x *Backup) GetCorrupt() bool {
 	if x != nil {
 		return x.Corrupt
+	}
+	return false
+}
+
+func (x *Backup) GetAbandoned() bool {
+	if x != nil {
+		return x.Abandoned
 	}
 	return false
 }
@@ -5310,7 +5318,7 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\x16PurgeDeadTasksResponse\x12\x16\n" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12\x1c\n" +
 	"\tremaining\x18\x02 \x01(\x04R\tremaining\x12\x1c\n" +
-	"\texhausted\x18\x03 \x01(\bR\texhausted\"\x94\x03\n" +
+	"\texhausted\x18\x03 \x01(\bR\texhausted\"\xb2\x03\n" +
 	"\x06Backup\x12\x1b\n" +
 	"\tbackup_id\x18\x01 \x01(\rR\bbackupId\x12;\n" +
 	"\vcreate_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -5327,7 +5335,8 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	" \x01(\tR\x04path\x12\x16\n" +
 	"\x06broker\x18\v \x01(\tR\x06broker\x12\x12\n" +
 	"\x04name\x18\f \x01(\tR\x04name\x12\x18\n" +
-	"\acorrupt\x18\r \x01(\bR\acorrupt\"Q\n" +
+	"\acorrupt\x18\r \x01(\bR\acorrupt\x12\x1c\n" +
+	"\tabandoned\x18\x0e \x01(\bR\tabandoned\"Q\n" +
 	"\x0eBackupProgress\x12!\n" +
 	"\fcopied_bytes\x18\x01 \x01(\x04R\vcopiedBytes\x12\x1c\n" +
 	"\tverifying\x18\x02 \x01(\bR\tverifying\"\xaf\x01\n" +
