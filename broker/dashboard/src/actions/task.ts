@@ -1,6 +1,7 @@
 import { seenOf } from '../api/bulk_jobs';
 import { call } from '../api/connect';
 import { isUnfinished, isWaiting, num, stateOf, toDuration } from '../api/values';
+import { isCeleryTask } from '../celery/message';
 import { redriveTask } from '../dead_letter/redrive';
 import type { ExplainTaskResponse, GetWorkflowResponse, Task } from '../gen/api';
 import { queueHref, taskHref } from '../state/route';
@@ -12,18 +13,27 @@ import { changed, requireChange, type Action } from './action';
 import { payloadEditor, specChanges } from './payload';
 import { retryWorkflow, signalWorkflow } from './workflow';
 
-function editTask({ taskId = '', spec = {}, state, priority = 5, revision = 0, withheld }: Task): Action {
+const concernsOf =
+  ({ spec: { queue = '', type = '' } = {} }: Task) =>
+  () =>
+    `This affects 1 task of type ${type} in ${queue}.`;
+
+/** The dialog shows a Celery task's payload only with `raw`, because it contains what `argsrepr` hides. */
+function editTask(task: Task, raw = false): Action {
+  const { taskId = '', spec = {}, state, priority = 5, revision = 0, withheld } = task;
   const retry = stateOf(state) === 'dead';
   const readable = !withheld && may('read-payloads', spec.queue);
   const editor =
     readable && !may('enqueue', spec.queue)
       ? { fields: [], note: 'Editing the payload requires the enqueue permission.' }
       : payloadEditor(spec, readable);
+  const concealed = isCeleryTask(task) && !raw;
+  const revealable = concealed && !!spec.payload && editor.fields.length > 0;
   const movable = readable && maySomewhere('submit');
   const fields = [
     ...(movable ? [{ name: 'queue', label: 'Queue', initial: spec.queue, required: true }] : []),
     { name: 'priority', label: 'Priority (9 is highest)', initial: String(priority), required: true },
-    ...editor.fields,
+    ...(concealed ? [] : editor.fields),
   ];
   const verb = retry ? 'Edit and retry' : 'Edit';
   return {
@@ -32,8 +42,10 @@ function editTask({ taskId = '', spec = {}, state, priority = 5, revision = 0, w
     title: `${verb} ${taskId}`,
     async refresh(signal) {
       const includePayload = may('read-payloads', spec.queue);
-      return editTask((await call('TaskService/GetTask', { taskId, includePayload }, signal)).task ?? {});
+      return editTask((await call('TaskService/GetTask', { taskId, includePayload }, signal)).task ?? {}, raw);
     },
+    concerns: concernsOf(task),
+    variant: revealable ? { label: 'Edit the raw payload', action: editTask(task, true) } : undefined,
     text: `The task keeps its ID and history${retry ? ', and gets a new set of attempts' : ''}. ${editor.note}`,
     fields,
     line: (values) =>
@@ -68,7 +80,7 @@ function cancelText(
 }
 
 export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: ExplainTaskResponse): Action[] {
-  const { taskId = '', spec: { queue = '', type = '', parent } = {} } = task;
+  const { taskId = '', spec: { queue = '', parent } = {} } = task;
   const state = stateOf(task.state);
   const operates = mayChange('operate', queue);
   const started = workflow?.steps?.some((step) => step.state !== 'STEP_STATE_PENDING') ?? false;
@@ -76,7 +88,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
   const failsParent =
     parent && isUnfinished(state) ? ` This counts as a failure in step ${parent.step ?? ''} of its parent.` : '';
   const revivesParent = parent ? ' If its parent workflow is dead, the workflow continues too.' : '';
-  const concerns = () => `This affects 1 task of type ${type} in ${queue}.`;
+  const concerns = concernsOf(task);
   const dead = state === 'dead';
   const seen = seenOf(task);
   const leased = why?.reasons?.[0]?.code === 'CODE_LEASED';
@@ -114,7 +126,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       },
     },
     // Stored steps depend on the input, so the broker rejects changes to a started workflow.
-    ...(started ? [] : [{ ...editTask(task), concerns }]),
+    ...(started ? [] : [editTask(task)]),
     {
       offered: operates && mayChange('enqueue', queue) && (dead || task.inputKept === true),
       verb: 'Rerun',

@@ -1,6 +1,8 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
 import { isFinal, isUnfinished, seconds, stateOf } from '../api/values';
+import { celeryHeader, isCeleryTask, keyRepeatsCeleryId } from '../celery/message';
+import { CeleryMessage } from '../celery/view';
 import { Files } from '../files/cards';
 import type {
   ExplainTaskResponse,
@@ -28,7 +30,7 @@ import { sqsOnlySettings, status } from '../state/status';
 import { stripAnsi } from '../text/ansi';
 import { command } from '../text/command';
 import { count, duration, estimate, namedCosts, sentence, some, span } from '../text/format';
-import { currentStepOf, deadHeadline } from '../text/task';
+import { attemptsOf, currentStepOf, deadHeadline, editsOf } from '../text/task';
 import { taskLink } from '../text/task_link';
 import { ParentLink } from '../workflow/parent_link';
 import { readWorkflow } from '../workflow/read';
@@ -210,12 +212,13 @@ function Details({ task, workflow }: Story) {
         {value}
       </a>
     );
-  const pairs = (map: Record<string, string>) =>
-    Object.keys(map).length > 0 && Object.entries(map).map((pair) => <div key={pair[0]}>{pair.join(' = ')}</div>);
+  const pairs = (entries: [string, string][]) =>
+    entries.length > 0 && entries.map((pair) => <div key={pair[0]}>{pair.join(' = ')}</div>);
   const { 'penstock-schedule': schedule, 'penstock-rerun-of': rerunOf } = headers;
   const { deadLetterSource: source, supersededBy, workflowStartTime, progress } = task;
-  // Dead-lettering also increases the revision.
-  const edits = (task.revision ?? 0) - (source ? 1 : 0);
+  const edits = editsOf(task);
+  const celery = isCeleryTask(task);
+  const shownHeaders = Object.entries(headers).filter(([name]) => !celery || name !== celeryHeader);
   const sqs = status.value.data && sqsOnlySettings(status.value.data, queue);
   const maxAttempts = sqs && !sqs.maxReceiveCount ? undefined : task.maxAttempts;
   return (
@@ -239,13 +242,16 @@ function Details({ task, workflow }: Story) {
           ['Priority', task.priority],
           ['FIFO key', among('key', key)],
           ['Group', among('group', group)],
-          ['Tags', tags && <span class="tagged">{tags.map((tag) => among('tag', tag))}</span>],
-          ['Unique key', among('unique-key', spec.uniqueKey?.key)],
-          ['Worker labels', pairs(workerLabels)],
+          [
+            celery && tags?.length === 1 ? 'Celery ID' : 'Tags',
+            tags && <span class="tagged">{tags.map((tag) => among('tag', tag))}</span>,
+          ],
+          ['Unique key', !keyRepeatsCeleryId(task) && among('unique-key', spec.uniqueKey?.key)],
+          ['Worker labels', pairs(Object.entries(workerLabels))],
           ['Cost', spec.cost],
           ['Named costs', namedCosts(spec.namedCosts)],
-          ['Attempts', !workflow?.graph && `${task.attempt ?? 0}${maxAttempts ? ` of ${maxAttempts}` : ''}`],
-          ['Run timeout', !workflow?.graph && !sqs && task.runTimeout && duration(task.runTimeout)],
+          ['Attempts', !workflow?.graph && attemptsOf(task, maxAttempts)],
+          ['Run timeout', !workflow?.graph && !sqs && !celery && task.runTimeout && duration(task.runTimeout)],
           ['Life timeout', spec.lifeTimeout && duration(spec.lifeTimeout)],
           ['Created', when(task.createTime)],
           ['Due', !task.endTime && when(task.runTime)],
@@ -255,7 +261,7 @@ function Details({ task, workflow }: Story) {
           ['Edited', edits > 0 && some(edits, 'time')],
           ['Schedule', schedule && <a href={href('schedules', schedule)}>{schedule}</a>],
           ['Rerun of', rerunOf && <a href={taskHref(rerunOf)}>{rerunOf}</a>],
-          ['Headers', pairs(headers)],
+          ['Headers', pairs(shownHeaders)],
         ]}
       />
       <Copyable text={command(task.isWorkflow ? 'workflow get' : 'task get', [task.taskId])} />
@@ -277,6 +283,8 @@ function Contents({ task }: { task: Task }) {
       Open
     </a>
   );
+  // A Celery task has its own card for the payload, and its checkpoint is only the worker's start marker.
+  const celery = isCeleryTask(task);
   const unavailable = task.resultContentType === 'application/vnd.penstock.unavailable';
   return (
     <>
@@ -303,9 +311,18 @@ function Contents({ task }: { task: Task }) {
           <Copyable text={command('queue update', [spec.queue], { 'keep-input': 'yes' })} />
         </Card>
       ) : (
-        <Content title="Payload" base64={spec.payload} contentType={spec.contentType} fileName={`${taskId}.payload`} />
+        !celery && (
+          <Content
+            title="Payload"
+            base64={spec.payload}
+            contentType={spec.contentType}
+            fileName={`${taskId}.payload`}
+          />
+        )
       )}
-      {task.checkpoint && <Content title="Checkpoint" base64={task.checkpoint} fileName={`${taskId}.checkpoint`} />}
+      {task.checkpoint && !celery && (
+        <Content title="Checkpoint" base64={task.checkpoint} fileName={`${taskId}.checkpoint`} />
+      )}
     </>
   );
 }
@@ -359,6 +376,7 @@ export function OneTask({ id }: { id: string }) {
               {workflow && <WorkflowView task={task} workflow={workflow} />}
               <div class="columns uneven">
                 <div class="stack">
+                  {isCeleryTask(task) && !task.withheld && <CeleryMessage key={task.taskId} task={task} />}
                   <Output task={task} />
                   {!workflow?.graph && <Attempts task={task} />}
                   {(workflow ? !workflow.graph : !!task.attempt) && <Log task={task} />}

@@ -1,4 +1,6 @@
 import { num, stateOf } from '../api/values';
+import { isCeleryTask, keyRepeatsCeleryId } from '../celery/message';
+import { CeleryPreview } from '../celery/view';
 import type { Task } from '../gen/api';
 import { Badge, Bar, StateBadge } from '../parts/bits';
 import { BytesPreview } from '../parts/bytes_preview';
@@ -7,11 +9,12 @@ import { Ago } from '../parts/time';
 import { queueHref, taskHref, tasksHref, workflowHref } from '../state/route';
 import { stripAnsi } from '../text/ansi';
 import { duration } from '../text/format';
-import { currentStepOf, deadReasonOf, failingStepOf, lastErrorOf } from '../text/task';
+import { attemptsOf, currentStepOf, deadReasonOf, failingStepOf, lastErrorOf } from '../text/task';
 import { ParentLink } from '../workflow/parent_link';
 import type { Selection } from './selection';
 
 function Preview({ task }: { task: Task }) {
+  if (isCeleryTask(task)) return <CeleryPreview task={task} />;
   if (task.payloadPreview) return <BytesPreview base64={task.payloadPreview} total={num(task.payloadSize)} />;
   if (task.spec?.parent || identifiersOf(task).length > 0) return null;
   if (task.withheld) return <small title="Requires the read-payloads permission">Payload hidden</small>;
@@ -23,13 +26,15 @@ function Preview({ task }: { task: Task }) {
 
 const identifiersShown = 6;
 
-const identifiersOf = ({ spec: { uniqueKey, key, group, tags = [] } = {} }: Task) =>
-  [
-    { label: 'unique key', filter: 'unique-key', value: uniqueKey?.key },
+function identifiersOf(task: Task) {
+  const { uniqueKey, key, group, tags = [] } = task.spec ?? {};
+  return [
+    { label: 'unique key', filter: 'unique-key', value: keyRepeatsCeleryId(task) ? undefined : uniqueKey?.key },
     { label: 'FIFO key', filter: 'key', value: key },
     { label: 'group', filter: 'group', value: group },
     ...tags.map((value) => ({ label: 'tag', filter: 'tag', value })),
   ].filter(({ value }) => value);
+}
 
 function Identifiers({ task }: { task: Task }) {
   const identifiers = identifiersOf(task);
@@ -162,7 +167,7 @@ export const taskColumns: Column<Task>[] = [
   {
     title: 'Attempts',
     kind: 'number',
-    cell: ({ attempt, maxAttempts }) => attempt && `${attempt}${maxAttempts ? ` of ${maxAttempts}` : ''}`,
+    cell: (task) => task.attempt && attemptsOf(task, task.maxAttempts),
   },
   { title: 'Duration', kind: 'number', cell: ({ runDuration }) => runDuration && duration(runDuration) },
   { title: 'Created', kind: 'number', cell: ({ createTime }) => <Ago time={createTime} /> },

@@ -1,4 +1,5 @@
 // Short descriptions of what happened to a task.
+import { isCeleryTask } from '../celery/message';
 import type { DeadReason, Task, TaskSpec } from '../gen/api';
 import { stripAnsi } from './ansi';
 import { some } from './format';
@@ -17,14 +18,29 @@ const deadReasons: Record<DeadReason, string> = {
 /** In a schedule, a graph has a name but no type. */
 export const typeOf = ({ type = '', workflow }: TaskSpec = {}): string => workflow?.name ?? type;
 
-export const deadReasonOf = (task: Task): string => deadReasons[task.deadReason ?? 'DEAD_REASON_UNSPECIFIED'];
+/** A Celery worker reports every failure as a rejection, so that reason says nothing. */
+export const deadReasonOf = (task: Task): string =>
+  task.deadReason === 'DEAD_REASON_REJECTED' && isCeleryTask(task)
+    ? ''
+    : deadReasons[task.deadReason ?? 'DEAD_REASON_UNSPECIFIED'];
 
 export const deadHeadline = (task: Task): string =>
   task.deadReason === 'DEAD_REASON_ATTEMPTS_USED_UP'
     ? `Failed after ${some(task.attempt ?? 0, 'attempt')}`
-    : deadReasonOf(task);
+    : deadReasonOf(task) || 'Failed';
 
-export const lastErrorOf = ({ lastError }: Task): string => stripAnsi(lastError?.message ?? lastError?.type ?? '');
+export function lastErrorOf(task: Task): string {
+  const { type, message } = task.lastError ?? {};
+  // The message of a Python exception, such as a KeyError, often makes sense only with its type.
+  return stripAnsi(isCeleryTask(task) ? [type, message].filter(Boolean).join(': ') : (message ?? type ?? ''));
+}
+
+/** "2 of 5". Celery does its own retries, so its tasks show no limit. */
+export const attemptsOf = (task: Task, max: number | undefined): string =>
+  `${task.attempt ?? 0}${max && !isCeleryTask(task) ? ` of ${max}` : ''}`;
+
+/** Dead-lettering also increases the revision. */
+export const editsOf = ({ revision = 0, deadLetterSource }: Task): number => revision - (deadLetterSource ? 1 : 0);
 
 export function failingStepOf({ failingStep: { step = '', error } = {}, endTime }: Task): string {
   const text = stripAnsi([error?.type, error?.message].filter(Boolean).join(': '));
