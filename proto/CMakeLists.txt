@@ -12,7 +12,8 @@ set(service_protos penstock/v1/task_service.proto penstock/v1/worker_service.pro
                    penstock/v1/broadcast_service.proto penstock/v1/output_service.proto penstock/v1/file_service.proto)
 set(link_protos penstock/internal/v1/link.proto penstock/internal/v1/etcd.proto)
 set(record_protos penstock/internal/v1/records.proto penstock/internal/v1/journal.proto penstock/internal/v1/erasure.proto
-                  penstock/internal/v1/output.proto penstock/internal/v1/files.proto penstock/internal/v1/uids.proto)
+                  penstock/internal/v1/output.proto penstock/internal/v1/files.proto penstock/internal/v1/uids.proto
+                  penstock/internal/v1/bindings.proto)
 set(error_protos penstock/internal/v1/error_details.proto)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 

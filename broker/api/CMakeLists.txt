@@ -83,6 +83,8 @@ penstock_library(penstock_api
   UNIT
     cursors/convert.cc
     cursors/source_calls.cc
+    bindings/binding_calls.cc
+    bindings/topic.cc
     broadcast/broadcast_calls.cc
     broadcast/channels.cc
     cursors/source_status.cc

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/bindings/binding_calls.h"
 #include "broker/api/broadcast/broadcast_calls.h"
 #include "broker/api/calls.h"
 #include "broker/api/files/file_calls.h"
@@ -44,7 +45,7 @@ absl::Span<const Method> Methods() {
          {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), StorageMethods(), ScheduleMethods(),
           ThrottleMethods(), BulkMethods(), AccessMethods(), ClusterMethods(), StatsMethods(), WorkflowMethods(),
           PullMethods(), SourceMethods(), broadcast::BroadcastMethods(), output::OutputMethods(),
-          files::FileMethods()}) {
+          bindings::BindingMethods(), files::FileMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     for (Method& method : all) method.task_id_fields = uids::TaskIdFieldsOf(method);

@@ -80,7 +80,8 @@ enum class ApiRecord : char {
   kSigningKey = 'g',
   kAccess = 'r',
   kStats = 'h',
-  kSignOut = 'o'
+  kSignOut = 'o',
+  kBinding = 'a'
 };
 
 }  // namespace penstock::broker

@@ -7,6 +7,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "broker/core/erasure/relations.h"
 #include "common/coding.h"
+#include "penstock/internal/v1/bindings.pb.h"
 #include "penstock/internal/v1/uids.pb.h"
 
 namespace penstock::broker {
@@ -124,6 +125,9 @@ void AuditIndependentRecords(AuditReader& reader) {
   });
   reader.Each(Family::kMeta, 'o', [&](std::string_view key, std::string_view value) {
     reader.Read<records::SignOutRecord>(key, value, "a sign-out");
+  });
+  reader.Each(Family::kMeta, 'a', [&](std::string_view key, std::string_view value) {
+    reader.Read<records::BindingRecord>(key, value, "a binding");
   });
   reader.Each(Family::kMeta, 'z', [&](std::string_view key, std::string_view value) {
     reader.Read<records::IdSaltRecord>(key, value, "an ID salt");

@@ -75,11 +75,11 @@ absl::Status SaveSchedules(RecordCopier& copier, Time now, RebuildReport* report
   });
 }
 
-// Throttles, bulk jobs, the clock record, the audit log, the signing key, sign-outs, statistics, ID salts and the
-// format boundary.
+// Throttles, bulk jobs, the clock record, the audit log, the signing key, sign-outs, statistics, ID salts, the
+// format boundary and bindings.
 // Circuits ('i') are left out and so closed, because they refer to fencing tokens that may be issued again.
 absl::Status CopyUnchangedRecords(RecordCopier& copier) {
-  for (const char kind : {'l', 'b', 'w', 'u', 'g', 'o', 'r', 'h', 'z', 'f'}) {
+  for (const char kind : {'l', 'b', 'w', 'u', 'g', 'o', 'r', 'h', 'z', 'f', 'a'}) {
     RETURN_IF_ERROR(copier.EachOf(Family::kMeta, kind, [&](std::string_view key, std::string_view value) {
       copier.rebuilt().commit.Put(Family::kMeta, key, value);
       return absl::OkStatus();

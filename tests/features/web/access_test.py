@@ -40,6 +40,10 @@ NEEDS = {
     "Lease": ("work", "its", {"queues": ["mail-a"], "types": ["x"]}),
     "PublishBroadcast": ("work", "its", {"channel": "mail-a", "messages": [{"key": "k"}]}),
     "ReadBroadcast": ("work", "its", {"channel": "mail-a"}),
+    "BindQueue": ("work", "its", {"binding": IN_QUEUE | {"exchange": "mail-e"}}),
+    "UnbindQueue": ("work", "its", {"binding": IN_QUEUE | {"exchange": "mail-e"}}),
+    # Any permission is enough; tests/features/celery/bindings_test.py checks its scope.
+    "ListBindings": (None, "any", {}),
     "Extend": ("work", "its", IN_QUEUE | {"leases": [TASK]}),
     "Finish": ("work", "its", IN_QUEUE | {"outcomes": [TASK | {"completed": {}}]}),
     "ValidateWorkflow": (

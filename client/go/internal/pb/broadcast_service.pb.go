@@ -297,6 +297,354 @@ func (x *ReadBroadcastResponse) GetMissed() bool {
 	return false
 }
 
+type Binding struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Exchange      string                 `protobuf:"bytes,1,opt,name=exchange,proto3" json:"exchange,omitempty"`
+	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	RoutingKey    string                 `protobuf:"bytes,3,opt,name=routing_key,json=routingKey,proto3" json:"routing_key,omitempty"`
+	Topic         bool                   `protobuf:"varint,4,opt,name=topic,proto3" json:"topic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Binding) Reset() {
+	*x = Binding{}
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Binding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Binding) ProtoMessage() {}
+
+func (x *Binding) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Binding.ProtoReflect.Descriptor instead.
+func (*Binding) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_broadcast_service_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Binding) GetExchange() string {
+	if x != nil {
+		return x.Exchange
+	}
+	return ""
+}
+
+func (x *Binding) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *Binding) GetRoutingKey() string {
+	if x != nil {
+		return x.RoutingKey
+	}
+	return ""
+}
+
+func (x *Binding) GetTopic() bool {
+	if x != nil {
+		return x.Topic
+	}
+	return false
+}
+
+type BindQueueRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Binding       *Binding               `protobuf:"bytes,1,opt,name=binding,proto3" json:"binding,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BindQueueRequest) Reset() {
+	*x = BindQueueRequest{}
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BindQueueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BindQueueRequest) ProtoMessage() {}
+
+func (x *BindQueueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BindQueueRequest.ProtoReflect.Descriptor instead.
+func (*BindQueueRequest) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_broadcast_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *BindQueueRequest) GetBinding() *Binding {
+	if x != nil {
+		return x.Binding
+	}
+	return nil
+}
+
+type BindQueueResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BindQueueResponse) Reset() {
+	*x = BindQueueResponse{}
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BindQueueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BindQueueResponse) ProtoMessage() {}
+
+func (x *BindQueueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BindQueueResponse.ProtoReflect.Descriptor instead.
+func (*BindQueueResponse) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_broadcast_service_proto_rawDescGZIP(), []int{7}
+}
+
+type UnbindQueueRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Binding       *Binding               `protobuf:"bytes,1,opt,name=binding,proto3" json:"binding,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnbindQueueRequest) Reset() {
+	*x = UnbindQueueRequest{}
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnbindQueueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnbindQueueRequest) ProtoMessage() {}
+
+func (x *UnbindQueueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnbindQueueRequest.ProtoReflect.Descriptor instead.
+func (*UnbindQueueRequest) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_broadcast_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *UnbindQueueRequest) GetBinding() *Binding {
+	if x != nil {
+		return x.Binding
+	}
+	return nil
+}
+
+type UnbindQueueResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnbindQueueResponse) Reset() {
+	*x = UnbindQueueResponse{}
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnbindQueueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnbindQueueResponse) ProtoMessage() {}
+
+func (x *UnbindQueueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnbindQueueResponse.ProtoReflect.Descriptor instead.
+func (*UnbindQueueResponse) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_broadcast_service_proto_rawDescGZIP(), []int{9}
+}
+
+type ListBindingsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Exchange      string                 `protobuf:"bytes,1,opt,name=exchange,proto3" json:"exchange,omitempty"`
+	RoutingKey    *string                `protobuf:"bytes,2,opt,name=routing_key,json=routingKey,proto3,oneof" json:"routing_key,omitempty"`
+	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBindingsRequest) Reset() {
+	*x = ListBindingsRequest{}
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBindingsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBindingsRequest) ProtoMessage() {}
+
+func (x *ListBindingsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBindingsRequest.ProtoReflect.Descriptor instead.
+func (*ListBindingsRequest) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_broadcast_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ListBindingsRequest) GetExchange() string {
+	if x != nil {
+		return x.Exchange
+	}
+	return ""
+}
+
+func (x *ListBindingsRequest) GetRoutingKey() string {
+	if x != nil && x.RoutingKey != nil {
+		return *x.RoutingKey
+	}
+	return ""
+}
+
+func (x *ListBindingsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+type ListBindingsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bindings      []*Binding             `protobuf:"bytes,1,rep,name=bindings,proto3" json:"bindings,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	Withheld      bool                   `protobuf:"varint,3,opt,name=withheld,proto3" json:"withheld,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBindingsResponse) Reset() {
+	*x = ListBindingsResponse{}
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBindingsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBindingsResponse) ProtoMessage() {}
+
+func (x *ListBindingsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_penstock_goclient_v1_broadcast_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBindingsResponse.ProtoReflect.Descriptor instead.
+func (*ListBindingsResponse) Descriptor() ([]byte, []int) {
+	return file_penstock_goclient_v1_broadcast_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListBindingsResponse) GetBindings() []*Binding {
+	if x != nil {
+		return x.Bindings
+	}
+	return nil
+}
+
+func (x *ListBindingsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ListBindingsResponse) GetWithheld() bool {
+	if x != nil {
+		return x.Withheld
+	}
+	return false
+}
+
 var File_penstock_goclient_v1_broadcast_service_proto protoreflect.FileDescriptor
 
 const file_penstock_goclient_v1_broadcast_service_proto_rawDesc = "" +
@@ -319,10 +667,36 @@ const file_penstock_goclient_v1_broadcast_service_proto_rawDesc = "" +
 	"\x15ReadBroadcastResponse\x12B\n" +
 	"\bmessages\x18\x01 \x03(\v2&.penstock.goclient.v1.BroadcastMessageR\bmessages\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x16\n" +
-	"\x06missed\x18\x03 \x01(\bR\x06missed2\xf4\x01\n" +
+	"\x06missed\x18\x03 \x01(\bR\x06missed\"r\n" +
+	"\aBinding\x12\x1a\n" +
+	"\bexchange\x18\x01 \x01(\tR\bexchange\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1f\n" +
+	"\vrouting_key\x18\x03 \x01(\tR\n" +
+	"routingKey\x12\x14\n" +
+	"\x05topic\x18\x04 \x01(\bR\x05topic\"K\n" +
+	"\x10BindQueueRequest\x127\n" +
+	"\abinding\x18\x01 \x01(\v2\x1d.penstock.goclient.v1.BindingR\abinding\"\x13\n" +
+	"\x11BindQueueResponse\"M\n" +
+	"\x12UnbindQueueRequest\x127\n" +
+	"\abinding\x18\x01 \x01(\v2\x1d.penstock.goclient.v1.BindingR\abinding\"\x15\n" +
+	"\x13UnbindQueueResponse\"\x86\x01\n" +
+	"\x13ListBindingsRequest\x12\x1a\n" +
+	"\bexchange\x18\x01 \x01(\tR\bexchange\x12$\n" +
+	"\vrouting_key\x18\x02 \x01(\tH\x00R\n" +
+	"routingKey\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageTokenB\x0e\n" +
+	"\f_routing_key\"\x95\x01\n" +
+	"\x14ListBindingsResponse\x129\n" +
+	"\bbindings\x18\x01 \x03(\v2\x1d.penstock.goclient.v1.BindingR\bbindings\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1a\n" +
+	"\bwithheld\x18\x03 \x01(\bR\bwithheld2\xa2\x04\n" +
 	"\x10BroadcastService\x12q\n" +
 	"\x10PublishBroadcast\x12-.penstock.goclient.v1.PublishBroadcastRequest\x1a..penstock.goclient.v1.PublishBroadcastResponse\x12m\n" +
-	"\rReadBroadcast\x12*.penstock.goclient.v1.ReadBroadcastRequest\x1a+.penstock.goclient.v1.ReadBroadcastResponse\"\x03\x90\x02\x01B>\n" +
+	"\rReadBroadcast\x12*.penstock.goclient.v1.ReadBroadcastRequest\x1a+.penstock.goclient.v1.ReadBroadcastResponse\"\x03\x90\x02\x01\x12\\\n" +
+	"\tBindQueue\x12&.penstock.goclient.v1.BindQueueRequest\x1a'.penstock.goclient.v1.BindQueueResponse\x12b\n" +
+	"\vUnbindQueue\x12(.penstock.goclient.v1.UnbindQueueRequest\x1a).penstock.goclient.v1.UnbindQueueResponse\x12j\n" +
+	"\fListBindings\x12).penstock.goclient.v1.ListBindingsRequest\x1a*.penstock.goclient.v1.ListBindingsResponse\"\x03\x90\x02\x01B>\n" +
 	"\x0fdev.penstock.v1P\x01Z&penstock.internal/penstock/internal/pb\xf8\x01\x01b\x06proto3"
 
 var (
@@ -337,29 +711,45 @@ func file_penstock_goclient_v1_broadcast_service_proto_rawDescGZIP() []byte {
 	return file_penstock_goclient_v1_broadcast_service_proto_rawDescData
 }
 
-var file_penstock_goclient_v1_broadcast_service_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_penstock_goclient_v1_broadcast_service_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_penstock_goclient_v1_broadcast_service_proto_goTypes = []any{
 	(*BroadcastMessage)(nil),         // 0: penstock.goclient.v1.BroadcastMessage
 	(*PublishBroadcastRequest)(nil),  // 1: penstock.goclient.v1.PublishBroadcastRequest
 	(*PublishBroadcastResponse)(nil), // 2: penstock.goclient.v1.PublishBroadcastResponse
 	(*ReadBroadcastRequest)(nil),     // 3: penstock.goclient.v1.ReadBroadcastRequest
 	(*ReadBroadcastResponse)(nil),    // 4: penstock.goclient.v1.ReadBroadcastResponse
-	(*durationpb.Duration)(nil),      // 5: google.protobuf.Duration
+	(*Binding)(nil),                  // 5: penstock.goclient.v1.Binding
+	(*BindQueueRequest)(nil),         // 6: penstock.goclient.v1.BindQueueRequest
+	(*BindQueueResponse)(nil),        // 7: penstock.goclient.v1.BindQueueResponse
+	(*UnbindQueueRequest)(nil),       // 8: penstock.goclient.v1.UnbindQueueRequest
+	(*UnbindQueueResponse)(nil),      // 9: penstock.goclient.v1.UnbindQueueResponse
+	(*ListBindingsRequest)(nil),      // 10: penstock.goclient.v1.ListBindingsRequest
+	(*ListBindingsResponse)(nil),     // 11: penstock.goclient.v1.ListBindingsResponse
+	(*durationpb.Duration)(nil),      // 12: google.protobuf.Duration
 }
 var file_penstock_goclient_v1_broadcast_service_proto_depIdxs = []int32{
-	0, // 0: penstock.goclient.v1.PublishBroadcastRequest.messages:type_name -> penstock.goclient.v1.BroadcastMessage
-	5, // 1: penstock.goclient.v1.PublishBroadcastRequest.retention:type_name -> google.protobuf.Duration
-	5, // 2: penstock.goclient.v1.ReadBroadcastRequest.wait:type_name -> google.protobuf.Duration
-	0, // 3: penstock.goclient.v1.ReadBroadcastResponse.messages:type_name -> penstock.goclient.v1.BroadcastMessage
-	1, // 4: penstock.goclient.v1.BroadcastService.PublishBroadcast:input_type -> penstock.goclient.v1.PublishBroadcastRequest
-	3, // 5: penstock.goclient.v1.BroadcastService.ReadBroadcast:input_type -> penstock.goclient.v1.ReadBroadcastRequest
-	2, // 6: penstock.goclient.v1.BroadcastService.PublishBroadcast:output_type -> penstock.goclient.v1.PublishBroadcastResponse
-	4, // 7: penstock.goclient.v1.BroadcastService.ReadBroadcast:output_type -> penstock.goclient.v1.ReadBroadcastResponse
-	6, // [6:8] is the sub-list for method output_type
-	4, // [4:6] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	0,  // 0: penstock.goclient.v1.PublishBroadcastRequest.messages:type_name -> penstock.goclient.v1.BroadcastMessage
+	12, // 1: penstock.goclient.v1.PublishBroadcastRequest.retention:type_name -> google.protobuf.Duration
+	12, // 2: penstock.goclient.v1.ReadBroadcastRequest.wait:type_name -> google.protobuf.Duration
+	0,  // 3: penstock.goclient.v1.ReadBroadcastResponse.messages:type_name -> penstock.goclient.v1.BroadcastMessage
+	5,  // 4: penstock.goclient.v1.BindQueueRequest.binding:type_name -> penstock.goclient.v1.Binding
+	5,  // 5: penstock.goclient.v1.UnbindQueueRequest.binding:type_name -> penstock.goclient.v1.Binding
+	5,  // 6: penstock.goclient.v1.ListBindingsResponse.bindings:type_name -> penstock.goclient.v1.Binding
+	1,  // 7: penstock.goclient.v1.BroadcastService.PublishBroadcast:input_type -> penstock.goclient.v1.PublishBroadcastRequest
+	3,  // 8: penstock.goclient.v1.BroadcastService.ReadBroadcast:input_type -> penstock.goclient.v1.ReadBroadcastRequest
+	6,  // 9: penstock.goclient.v1.BroadcastService.BindQueue:input_type -> penstock.goclient.v1.BindQueueRequest
+	8,  // 10: penstock.goclient.v1.BroadcastService.UnbindQueue:input_type -> penstock.goclient.v1.UnbindQueueRequest
+	10, // 11: penstock.goclient.v1.BroadcastService.ListBindings:input_type -> penstock.goclient.v1.ListBindingsRequest
+	2,  // 12: penstock.goclient.v1.BroadcastService.PublishBroadcast:output_type -> penstock.goclient.v1.PublishBroadcastResponse
+	4,  // 13: penstock.goclient.v1.BroadcastService.ReadBroadcast:output_type -> penstock.goclient.v1.ReadBroadcastResponse
+	7,  // 14: penstock.goclient.v1.BroadcastService.BindQueue:output_type -> penstock.goclient.v1.BindQueueResponse
+	9,  // 15: penstock.goclient.v1.BroadcastService.UnbindQueue:output_type -> penstock.goclient.v1.UnbindQueueResponse
+	11, // 16: penstock.goclient.v1.BroadcastService.ListBindings:output_type -> penstock.goclient.v1.ListBindingsResponse
+	12, // [12:17] is the sub-list for method output_type
+	7,  // [7:12] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_penstock_goclient_v1_broadcast_service_proto_init() }
@@ -367,13 +757,14 @@ func file_penstock_goclient_v1_broadcast_service_proto_init() {
 	if File_penstock_goclient_v1_broadcast_service_proto != nil {
 		return
 	}
+	file_penstock_goclient_v1_broadcast_service_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_penstock_goclient_v1_broadcast_service_proto_rawDesc), len(file_penstock_goclient_v1_broadcast_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1502,6 +1502,9 @@ type LeaseRequest struct {
 	WorkerName    string                 `protobuf:"bytes,7,opt,name=worker_name,json=workerName,proto3" json:"worker_name,omitempty"`
 	RequestId     string                 `protobuf:"bytes,8,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	DurableSteps  bool                   `protobuf:"varint,9,opt,name=durable_steps,json=durableSteps,proto3" json:"durable_steps,omitempty"`
+	Prefetch      int32                  `protobuf:"varint,10,opt,name=prefetch,proto3" json:"prefetch,omitempty"`
+	Concurrency   int32                  `protobuf:"varint,11,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
+	OrderedQueues bool                   `protobuf:"varint,12,opt,name=ordered_queues,json=orderedQueues,proto3" json:"ordered_queues,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1595,6 +1598,27 @@ func (x *LeaseRequest) GetRequestId() string {
 func (x *LeaseRequest) GetDurableSteps() bool {
 	if x != nil {
 		return x.DurableSteps
+	}
+	return false
+}
+
+func (x *LeaseRequest) GetPrefetch() int32 {
+	if x != nil {
+		return x.Prefetch
+	}
+	return 0
+}
+
+func (x *LeaseRequest) GetConcurrency() int32 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
+}
+
+func (x *LeaseRequest) GetOrderedQueues() bool {
+	if x != nil {
+		return x.OrderedQueues
 	}
 	return false
 }
@@ -2474,7 +2498,7 @@ const file_penstock_goclient_v1_worker_service_proto_rawDesc = "" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REASON_STALE_LEASE\x10\x01\x12\x1b\n" +
 	"\x17REASON_ALREADY_FINISHED\x10\x02\x12\x12\n" +
-	"\x0eREASON_INVALID\x10\x03\"\xa7\x03\n" +
+	"\x0eREASON_INVALID\x10\x03\"\x8c\x04\n" +
 	"\fLeaseRequest\x12\x16\n" +
 	"\x06queues\x18\x01 \x03(\tR\x06queues\x12\x14\n" +
 	"\x05types\x18\x02 \x03(\tR\x05types\x12F\n" +
@@ -2486,7 +2510,11 @@ const file_penstock_goclient_v1_worker_service_proto_rawDesc = "" +
 	"workerName\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\b \x01(\tR\trequestId\x12#\n" +
-	"\rdurable_steps\x18\t \x01(\bR\fdurableSteps\x1a9\n" +
+	"\rdurable_steps\x18\t \x01(\bR\fdurableSteps\x12\x1a\n" +
+	"\bprefetch\x18\n" +
+	" \x01(\x05R\bprefetch\x12 \n" +
+	"\vconcurrency\x18\v \x01(\x05R\vconcurrency\x12%\n" +
+	"\x0eordered_queues\x18\f \x01(\bR\rorderedQueues\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"O\n" +
