@@ -23,13 +23,15 @@ class Cluster(CeleryCase, TaskCluster):
         self.lead("b", "c")
         self.use("a")
         self.connect_to_all()
-        self.worker("prefork", "-Q", "celery,apart")
+        self.worker("prefork", "-Q", "celery,apart,orders", with_exchanges=True)
         for leaders in (("b", "c"), ("c", "a"), ("b", "c")):
             self.lead(*leaders)
             for queue in ("celery", "apart"):
                 self.assertEqual(self.value(shop.add.apply_async((1, 2), queue=queue)), 3)
                 (later := shop.record.apply_async(["x"], queue=queue, countdown=86_400)).revoke()
                 self.ends(self.task_of(later), "cancelled")
+            bound = self.app.send_task("shop.add", (1, 2), exchange="shop", routing_key="order.new")
+            self.assertEqual(self.value(bound), 3)
             self.assertTrue(self.app.control.ping(limit=1, timeout=LIMIT))
 
     def test_no_task_is_lost_when_workers_and_leaders_are_killed(self):

@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
+import zlib
 from contextvars import ContextVar
 
 from celery import _state
 from kombu.exceptions import EncodeError
 
-from penstock._proto import task_service_pb2 as pb
 from penstock.celery import _broadcast
-from penstock.celery._envelope import SHARED_ID_SUFFIX, Envelope, new_id, to_spec
+from penstock.celery._bindings import bound_queues
+from penstock.celery._enqueue import enqueue
+from penstock.celery._envelope import Envelope, new_id, to_spec
 from penstock.celery._http import BrokerError, Http
 from penstock.celery._routing import Routes, is_control, is_result_queue
 from penstock.celery._settings import Settings
-from penstock.celery._threads import log, warn_once
+from penstock.celery._threads import warn_once
 
 _RESULT_RETENTION = 86_400
 _CONTROL_RETENTION = 300
 # A running task outwaits an outage, since a failed publish would break its chain or lose its retry. With kombu's three
 # retries, this stays within the 10 minutes for which the broker remembers a request ID.
 _TASK_PUBLISH_TIMEOUT = 120
-_MAX_KEY_CONFLICTS = 20
 
 # The last publish that failed on this thread or greenlet: its headers, its body and destination, and its ID.
 _failed: ContextVar[tuple[object, object, str]] = ContextVar("failed_publish", default=(None, None, ""))
@@ -28,6 +29,10 @@ _failed: ContextVar[tuple[object, object, str]] = ContextVar("failed_publish", d
 
 def is_in_task() -> bool:
     return vars(_state)["get_current_worker_task"]() is not None
+
+
+def send_timeout(settings: Settings) -> float:
+    return _TASK_PUBLISH_TIMEOUT if is_in_task() else settings.publish_timeout
 
 
 def publish(http: Http, settings: Settings, routes: Routes, envelope: Envelope, exchange: str, key: str) -> None:
@@ -51,13 +56,13 @@ def _route(
     properties = dict(envelope.properties)
     properties.update(delivery_tag=publish_id, delivery_info={"exchange": exchange, "routing_key": key})
     envelope = Envelope(envelope.body, envelope.content_type, envelope.content_encoding, envelope.headers, properties)
-    timeout = _TASK_PUBLISH_TIMEOUT if is_in_task() else settings.publish_timeout
+    timeout = send_timeout(settings)
 
     def broadcast(name: str, retention: int) -> None:
-        _broadcast.publish(http, settings.channel_name(name), [_broadcast.encode(key, envelope)], retention, timeout)
+        _broadcast.send(http, settings.channel_name(name), key, envelope, retention, timeout)
 
     if exchange in routes.event_exchanges:
-        _broadcast.event_senders.get(settings).send(settings.channel_name(exchange), _broadcast.encode(key, envelope))
+        _broadcast.event_senders.get(settings).send(settings.channel_name(exchange), key, envelope)
     elif is_control(exchange):
         broadcast(exchange, _CONTROL_RETENTION)
     elif not exchange and is_result_queue(key) and "task" not in envelope.headers:
@@ -67,24 +72,39 @@ def _route(
             if error.code not in ("invalid_argument", "resource_exhausted") or error.retry_after:
                 raise
             # Celery sends this kind of error to the caller in place of the result.
-            raise EncodeError(f"cannot send the result ({len(envelope.body):,} bytes): {error}") from error
+            raise EncodeError(f"cannot send the result: {error}") from error
     else:
-        queues = routes.queues_for(exchange, key)
-        stored = [queue for queue in queues if not routes.is_subscription(queue, exchange)]
-        if routes.is_fanout(exchange) and (not queues or stored != queues):
-            if not queues and "task" in envelope.headers:
-                warn_once(f"No queue in task_queues is bound to {exchange!r}, so only Broadcast queues get its tasks")
+        queues, has_readers = _destinations(http, settings, routes, exchange, key) if exchange else ([key], False)
+        if not queues and not has_readers:
+            if not routes.is_fanout(exchange):
+                raise BrokerError(
+                    f"no queue is bound to the exchange {exchange!r} with the routing key {key!r}; "
+                    "start a worker for the queue, or add the queue to task_queues in the sending application",
+                    "not_found",
+                )
+            if "task" in envelope.headers:
+                warn_once(f"No queue is bound to {exchange!r}, so only running Broadcast consumers get its tasks")
+        grouped, priority = _inherit_group(envelope, settings.group_header), properties["priority"]
+        specs = [to_spec(grouped, queue, routes.priorities.convert(priority, queue), settings) for queue in queues]
+        if has_readers or not queues:
             broadcast(exchange, _CONTROL_RETENTION)
-        elif not queues:
-            raise BrokerError(
-                f"no queue is bound to the exchange {exchange!r} with the routing key {key!r}; "
-                "add the queue to task_queues in the sending application",
-                "not_found",
-            )
-        envelope = _inherit_group(envelope, settings.group_header)
-        for index, queue in enumerate(stored):
-            spec = to_spec(envelope, queue, routes.max_priorities.get(queue), settings)
-            _enqueue(http, pb.EnqueueRequest(request_id=f"{publish_id}.{index}", task=spec), timeout)
+        for spec in specs:
+            # A retry may find other queues, so the ID must not depend on the position in the list.
+            enqueue(http, spec, grouped, f"{publish_id}.{zlib.crc32(spec.queue.encode())}", timeout, is_in_task())
+
+
+def _destinations(http: Http, settings: Settings, routes: Routes, exchange: str, key: str) -> tuple[list[str], bool]:
+    """Returns the queues that are bound to the key, and whether the exchange has Broadcast queues."""
+    configured = routes.queues_for(exchange, key)
+    own = sorted(queue for queue in configured if not routes.is_subscription(queue, exchange))
+    channel = settings.channel_name(exchange)
+    stored = bound_queues(http, channel, key, send_timeout(settings))
+    others = sorted(stored - {channel, *map(settings.queue_name, own)})
+    has_readers = len(own) < len(configured) or (
+        channel in stored and routes.exchange_types.get(exchange, "fanout") == "fanout"
+    )
+    # The other queues come first, because they are the ones for which a sender may lack the submit permission.
+    return [queue.removeprefix(settings.prefix) for queue in others] + own, has_readers
 
 
 def _inherit_group(envelope: Envelope, header: str) -> Envelope:
@@ -94,23 +114,3 @@ def _inherit_group(envelope: Envelope, header: str) -> Envelope:
         return envelope
     headers = {**envelope.headers, header: group}
     return Envelope(envelope.body, envelope.content_type, envelope.content_encoding, headers, envelope.properties)
-
-
-def _enqueue(http: Http, request: pb.EnqueueRequest, timeout: float) -> None:
-    request_id, key = request.request_id, request.task.unique_key.key
-    try:
-        for conflicts in range(_MAX_KEY_CONFLICTS + 2):
-            response = pb.EnqueueResponse.FromString(http.call("TaskService/Enqueue", request, retry_for=timeout))
-            if not response.result.duplicate:
-                return
-            # Celery lets tasks share an ID. This key is free again at once, but stays in the index for revocations.
-            request.task.ClearField("unique_key")
-            if conflicts < _MAX_KEY_CONFLICTS:
-                request.task.unique_key.key = key + SHARED_ID_SUFFIX
-                request.task.unique_key.window.FromMilliseconds(1)
-            else:
-                log.warning("Too many tasks were sent at once with the ID %s; a revocation may miss this one", key)
-            request.request_id = f"{request_id}.{conflicts}"
-    except BrokerError as error:
-        error.args = (f"cannot enqueue {request.task.type} ({len(request.task.payload):,} bytes): {error}",)
-        raise

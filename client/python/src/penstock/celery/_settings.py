@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,11 +16,20 @@ from penstock.errors import InvalidArgument
 
 DEFAULT_PORT = 7423
 INVALID_IN_NAME = re.compile(r"[^A-Za-z0-9._:/-]")
-_OPTIONS = ("token_file", "lease_seconds", "publish_timeout", "priority_order", "group_header", "keep_input")
+_OPTIONS = (
+    "token_file",
+    "lease_seconds",
+    "publish_timeout",
+    "priority_order",
+    "priority_steps",
+    "queue_order_strategy",
+    "group_header",
+    "keep_input",
+)
 # kombu applies these itself, or they tune a connection or a redelivery that works without tuning here.
 _HARMLESS_OPTION = re.compile(
     "max_retries|interval_.*|connect_retries_timeout|retry_.*|errback|callback|"
-    "visibility_timeout|confirm_publish|polling_interval|socket_.*|health_check_interval|fanout_.*|priority_steps|sep"
+    "visibility_timeout|confirm_publish|polling_interval|socket_.*|health_check_interval|fanout_.*|sep"
 )
 
 
@@ -50,6 +59,8 @@ class Settings:
     lease_seconds: float = 60
     publish_timeout: float = 15
     priority_order: str | None = None
+    priority_steps: tuple[int, ...] | None = None
+    queue_order_strategy: str | None = "round_robin"
     group_header: str = "penstock_group"
     keep_input: bool = True
 
@@ -60,6 +71,17 @@ class Settings:
                 raise ImproperlyConfigured(f"{name} must be a number of seconds from {low} to {high}, got {value!r}")
         if self.priority_order not in (None, "redis", "rabbitmq"):
             raise ImproperlyConfigured(f"priority_order must be 'redis' or 'rabbitmq', got {self.priority_order!r}")
+        if self.queue_order_strategy not in (None, "round_robin", "priority", "sorted"):
+            raise ImproperlyConfigured(
+                f"queue_order_strategy must be 'round_robin', 'priority' or 'sorted', got {self.queue_order_strategy!r}"
+            )
+        if (given := self.priority_steps) is not None:
+            steps = tuple(given) if isinstance(given, Iterable) else ()
+            if not steps or not all(isinstance(step, int) for step in steps) or list(steps) != sorted(steps):
+                raise ImproperlyConfigured(
+                    f"priority_steps must be a list of integers in ascending order, got {given!r}"
+                )
+            object.__setattr__(self, "priority_steps", steps)  # settings must be hashable
 
     def check_token(self) -> None:
         try:
