@@ -499,7 +499,10 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](pull::AbandonCommand& abandon) {
             abandon.tasks.empty() ? polls.Withdraw(abandon.poll) : pull_leases.Apply(abandon);
           },
-          [&](pull::ReportCommand& report) { pull_leases.Apply(report); },
+          [&](pull::ReportCommand& report) {
+            polls.NoteFreedSlots(report);
+            pull_leases.Apply(report);
+          },
           [&](pull::ReceiptsCommand& receipts) { pull_leases.Apply(receipts); },
           [&](GroupBacklogCommand& step) {
             context.ReplyTo(step.ticket,

@@ -45,10 +45,12 @@ class AbandonPoster final : public CommandPoster::Owner {
   std::function<void()> on_posted_;
 };
 
-size_t MailboxBytes(const PollerIdentity& poller) {
+size_t MailboxBytes(const PollCommand& command) {
+  const PollerIdentity& poller = command.poller;
   size_t bytes = kSmallCommandBytes;
   for (const std::string& queue : poller.queues) bytes += sizeof(std::string) + queue.size();
   for (const std::string& type : poller.types) bytes += sizeof(std::string) + type.size();
+  for (const std::string& queue : command.queue_order) bytes += sizeof(std::string) + queue.size();
   return bytes;
 }
 
@@ -69,7 +71,7 @@ class PollWaiter final : public Waiter, public OpenCall, public std::enable_shar
       if (const auto self = weak.lock()) self->Interrupt(absl::UnavailableError("the poll timed out; retry it"));
     });
     context_.calls.Add(shared_from_this(), call_.pass());
-    const size_t bytes = MailboxBytes(command.poller);
+    const size_t bytes = MailboxBytes(command);
     const absl::Status status = context_.door.Post(std::move(command), bytes, call_.Patience());
     if (!status.ok() && context_.tickets.Remove(ticket_)) OnReply({ticket_, status, {}});
     std::optional<absl::Status> interruption;

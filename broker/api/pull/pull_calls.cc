@@ -24,6 +24,7 @@ using google::protobuf::RepeatedPtrField;
 
 constexpr Span kDefaultLeaseDuration = 30 * kSecond;
 constexpr size_t kReportsMax = 10'000;
+constexpr int kDeclaredConcurrencyMax = 1'000'000;
 
 absl::StatusOr<std::vector<std::string>> ToSortedNames(const FieldPath& field,
                                                        const RepeatedPtrField<std::string>& names,
@@ -74,6 +75,11 @@ absl::StatusOr<PollCommand> ToPoll(const v1::LeaseRequest& request, const ApiLim
     RETURN_IF_ERROR(CheckNumber(FieldPath("max_tasks"), request.max_tasks(), 1, limits.concurrency));
     command.max_tasks = static_cast<uint32_t>(request.max_tasks());
   }
+  RETURN_IF_ERROR(CheckNumber(FieldPath("prefetch"), request.prefetch(), 0, command.max_tasks));
+  command.prefetch = static_cast<uint32_t>(request.prefetch());
+  RETURN_IF_ERROR(CheckNumber(FieldPath("concurrency"), request.concurrency(), 0, kDeclaredConcurrencyMax));
+  command.concurrency = static_cast<uint32_t>(request.concurrency());
+  if (request.ordered_queues()) command.queue_order.assign(request.queues().begin(), request.queues().end());
   command.max_bytes = ResponseBudget(command.max_tasks, limits);
   RETURN_IF_ERROR(ReadSpan(FieldPath("wait"), request.has_wait(), request.wait(), 0, limits.wait_max, &command.wait));
   const absl::Duration patience = std::max(call.Patience(), absl::ZeroDuration());

@@ -383,7 +383,7 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
         ++isolating;
         [[fallthrough]];
       default:
-        if (session->pull) {
+        if (session->pull && session->credit == 0) {
           if (poller == nullptr || session->last_heard > poller->last_heard) poller = session;
           continue;
         }

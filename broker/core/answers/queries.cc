@@ -280,7 +280,8 @@ WorkerView Queries::ViewOf(SessionNumber number, const Session& session) const {
   view.concurrency = session.concurrency;
   const LeaseList& leases = context_.state.LeasesOf(number);
   view.running = leases.count;
-  view.started = leases.started;
+  // A poller reports no starts, so its prefetched tasks are those beyond its slots.
+  view.started = session.pull ? std::min(leases.started, session.concurrency) : leases.started;
   view.connect_time = session.connect_time;
   view.silence = session.waiting_polls > 0 ? 0 : context_.now.begin() - session.last_heard;
   view.pull = session.pull;

@@ -30,7 +30,10 @@ constexpr int kPassedOver = 16;
 constexpr int kUnparkedPerRun = 256;
 
 // 0: it has a free slot; 1: it would prefetch.
-int TierOf(const Session& session, uint32_t running) { return running < session.concurrency ? 0 : 1; }
+int TierOf(const Session& session, uint32_t running) {
+  if (session.pull) return session.only_prefetches ? 1 : 0;
+  return running < session.concurrency ? 0 : 1;
+}
 
 // Precedes ReadyIndex::Add, because a type must not change while a subscription fits it.
 template <class Subscriptions>
@@ -443,9 +446,10 @@ Lane* Dispatcher::FirstTaken(const Session& session, const Share& share) const {
   const auto first_in = [&](int tier) {
     return share.FindLane([&](const LaneClass& lane_class) { return FirstTaken(session, tier, lane_class); });
   };
+  if (session.pull) return first_in(0);  // FillPoll stops at a task that needs a free slot
   Lane* lane = first_in(session.tier);
   // A worker that went on prefetching from other queues would never have a free slot for throttled tasks.
-  const bool may_wait = session.tier > 0 && !session.pull && ReadyIndex::IsDivided(*share.subscription);
+  const bool may_wait = session.tier > 0 && ReadyIndex::IsDivided(*share.subscription);
   return lane == nullptr && may_wait && meters_.any() ? first_in(0) : lane;
 }
 

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -64,8 +65,14 @@ class Dispatcher : public SessionObserver {
   bool Run();
   // Hands the graphs whose turn it is to the workflows, up to a bound per batch. True: it took some.
   bool StartGraphs();
+  struct PollRoom {
+    uint32_t max_tasks = 0;
+    uint32_t free_slots = 0;  // tasks beyond these are prefetched
+    size_t max_bytes = 0;
+    std::span<const std::string> queue_order;  // as in pull::PollCommand
+  };
   // Leases ready tasks to one poll, adding them to `message`. False: it found no lane to serve.
-  bool FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes, SessionMessage& message);
+  bool FillPoll(Session* poller, const PollRoom& room, SessionMessage& message);
   bool HasReady(const Session& session) {
     ready_.Attach(session.subscription);
     return ReadyIndex::HasReady(*session.subscription);
@@ -167,6 +174,8 @@ class Dispatcher : public SessionObserver {
   uint32_t ResumeTurn(Lane** lane);
   // The next of the lanes that the session takes.
   Choice ChooseLane(Subscription* subscription, const Session& session);
+  // Moves the choice to the first of these queues that has a lane of the same priority.
+  void PreferEarlierQueue(const Session& poller, std::span<const std::string> queues, Choice* choice);
   struct Turn {
     Lane* lane = nullptr;
     uint32_t max_tasks = UINT32_MAX;

@@ -70,7 +70,9 @@ struct Session {
   // A poller (core/pull/README.md) has no ID, stream or deadline, and counts as connected while it exists.
   bool pull = false;
   bool sqs = false;
+  bool only_prefetches = false;  // none of its polls has a free slot
   uint32_t waiting_polls = 0;
+  uint32_t declared_concurrency = 0;  // by its last poll
 
   bool connected() const { return !stream.empty() || pull; }
 };

@@ -49,6 +49,9 @@ struct PollCommand {
   Span duration = 30 * kSecond;
   // A hash of the request ID; 0: none. A retry gets the leases of the first poll that are still held.
   uint64_t request = 0;
+  uint32_t prefetch = 0;                      // how many of max_tasks have no free slot
+  uint32_t concurrency = 0;                   // 0: not declared
+  std::vector<std::string> queue_order = {};  // empty: the queues share the worker's time
   // SQS only: a pure function that the core calls first, to set `wait` and `duration` from the queue's attributes.
   std::function<void(const QueueMetadata& queue, PollCommand* command)> apply_defaults = nullptr;
   static bool read_only() { return false; }

@@ -137,6 +137,9 @@ void Leases::Finish(Session* poller, TaskOutcome outcome, SessionMessage* messag
   if (outcome.run_duration == 0 && outcome.kind != OutcomeKind::kReleased) {
     outcome.run_duration = context_.now.wall - context_.state.FindLease(outcome.task)->start_time;
   }
+  const bool prefetched = outcome.kind == OutcomeKind::kReleased && outcome.run_duration == 0 &&
+                          poller->declared_concurrency > 0 && !outcome.interrupted.value_or(false);
+  if (prefetched) context_.state.UndoStart(context_.state.FindLease(outcome.task));
   sessions_.ApplyOutcome(poller, outcome, *message);
 }
 

@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_PULL_LEASES_H_
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -17,6 +18,8 @@ struct PollRequest {
   size_t max_bytes = 0;
   Span duration = 0;
   uint64_t request = 0;
+  uint32_t free_slots = 0;
+  std::vector<std::string> queue_order = {};
 };
 
 // Starts, extends and ends pull leases. See README.md.

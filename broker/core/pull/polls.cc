@@ -41,7 +41,7 @@ Polls::Poller* Polls::Register(const PollerIdentity& identity, Session* session)
   by_number_[session->number] = added;
   ScheduleIdleCheck(*session, context_.now.begin());
   dispatcher_.SessionConnected(session);
-  Publish(session);
+  Publish(added->second);
   return &added->second;
 }
 
@@ -80,7 +80,14 @@ absl::Status Polls::Add(PollCommand& command) {
   ASSIGN_OR_RETURN(Poller* const poller, PollerFor(command.poller));
   Session* session = poller->session;
   session->last_heard = context_.now.begin();
-  const PollRequest poll{command.ticket, command.max_tasks, command.max_bytes, command.duration, command.request};
+  session->declared_concurrency = command.concurrency;
+  const PollRequest poll{.ticket = command.ticket,
+                         .max_tasks = command.max_tasks,
+                         .max_bytes = command.max_bytes,
+                         .duration = command.duration,
+                         .request = command.request,
+                         .free_slots = command.max_tasks - command.prefetch,
+                         .queue_order = std::move(command.queue_order)};
   if (poll.request != 0) {
     // The caller has given up on the first call, even if its connection still looks open.
     if (const auto first = poller->requests.find(poll.request); first != poller->requests.end()) {
@@ -102,27 +109,29 @@ absl::Status Polls::Add(PollCommand& command) {
                         absl::Seconds(1));
   }
   const Span deadline = WaitDeadline(context_.now.begin(), command.wait);
-  waiting_[poll.ticket] = {poll, poller, deadline};
+  const Waiting& waiting = waiting_[poll.ticket] = {poll, poller, deadline};
   deadlines_.insert({deadline, poll.ticket});
   if (poll.request != 0) poller->requests[poll.request] = poll.ticket;
-  poller->line.insert(poll.ticket);
+  poller->line.insert(waiting.place());
   ++session->waiting_polls;
   session->credit += poll.max_tasks;
-  Publish(session);
+  Publish(*poller);
   return absl::OkStatus();
 }
 
-// A poller has a slot for each task that it holds or requests, so it never counts as prefetching.
-void Polls::Publish(Session* session) {
-  const uint64_t slots = context_.state.LeasesOf(session->number).count + session->credit;
+void Polls::Publish(const Poller& poller) {
+  Session* session = poller.session;
+  session->only_prefetches = !poller.line.empty() && poller.line.begin()->only_prefetches;
+  uint64_t slots = session->declared_concurrency;
+  if (slots == 0) slots = context_.state.LeasesOf(session->number).count + session->credit;
   session->concurrency = static_cast<uint32_t>(std::clamp<uint64_t>(slots, 1, INT32_MAX));
   dispatcher_.SessionChanged(session);
 }
 
 void Polls::LeaveLine(const Waiting& waiting) {
-  if (waiting.poller->line.erase(waiting.poll.ticket) == 0) return;
+  if (waiting.poller->line.erase(waiting.place()) == 0) return;
   waiting.poller->session->credit -= waiting.poll.max_tasks;
-  Publish(waiting.poller->session);
+  Publish(*waiting.poller);
 }
 
 void Polls::Answer(Ticket ticket, absl::StatusOr<PollReply> reply) {
@@ -140,9 +149,21 @@ void Polls::Answer(Ticket ticket, absl::StatusOr<PollReply> reply) {
 
 void Polls::Withdraw(Ticket ticket) { Answer(ticket, PollReply()); }
 
+void Polls::NoteFreedSlots(const ReportCommand& report) {
+  if (report.input == nullptr || !dispatcher_.meters().any()) return;
+  for (const TaskOutcome& outcome : report.input->outcomes) {
+    const Lease* lease = context_.state.FindLease(outcome.task);
+    if (lease == nullptr || lease->token != outcome.token) continue;
+    const auto found = by_number_.find(lease->session);
+    if (found == by_number_.end()) continue;
+    const absl::btree_set<Place>& line = found->second->second.line;
+    while (!line.empty() && line.rbegin()->only_prefetches) Withdraw(line.rbegin()->ticket);
+  }
+}
+
 bool Polls::Serve(Session* session) {
   Poller& poller = by_number_.at(session->number)->second;
-  const Waiting waiting = waiting_.at(*poller.line.begin());
+  const Waiting& waiting = waiting_.at(poller.line.begin()->ticket);
   const absl::StatusOr<uint32_t> room = leases_.Room(*session, waiting.poll.max_tasks);
   if (!room.ok()) {
     // SQS reports the limit only to short polls. A long poll waits to its end and returns nothing.
@@ -150,7 +171,8 @@ bool Polls::Serve(Session* session) {
     return true;
   }
   SessionMessage message;
-  const bool progress = dispatcher_.FillPoll(session, *room, waiting.poll.max_bytes, message);
+  const bool progress = dispatcher_.FillPoll(
+      session, {*room, waiting.poll.free_slots, waiting.poll.max_bytes, waiting.poll.queue_order}, message);
   if (message.deliveries.empty()) return progress;
   if (!std::exchange(poller.stored, true)) sessions_.Record(*session);
   Answer(waiting.poll.ticket, leases_.Begin(*session, waiting.poll, std::move(message.deliveries)));
@@ -163,8 +185,9 @@ void Polls::Tick(bool dispatch_done) {
   for (const auto& [deadline, ticket] : deadlines_) {
     if (deadline > now) break;
     // If the batch was full before the poll's turn, the next batch serves it.
-    const Poller& poller = *waiting_.at(ticket).poller;
-    if (dispatch_done || !poller.line.contains(ticket) || !dispatcher_.HasReady(*poller.session)) {
+    const Waiting& waiting = waiting_.at(ticket);
+    const Poller& poller = *waiting.poller;
+    if (dispatch_done || !poller.line.contains(waiting.place()) || !dispatcher_.HasReady(*poller.session)) {
       over.push_back(ticket);
     }
   }

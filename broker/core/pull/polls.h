@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_PULL_POLLS_H_
 #define PENSTOCK_BROKER_CORE_PULL_POLLS_H_
 
+#include <compare>
 #include <cstdint>
 #include <map>
 #include <utility>
@@ -24,7 +25,9 @@ class Polls {
   void Apply(PollCommand& command);
   // Sends an empty reply, even if the poll is unknown, so that the API can always free its ticket.
   void Withdraw(Ticket ticket);
-  // Called by the dispatcher to fill the poller's oldest poll. False: nothing changed.
+  // Precedes the report. Ends the polls that may now have a free slot for a throttled task, so that they are repeated.
+  void NoteFreedSlots(const ReportCommand& report);
+  // Called by the dispatcher to fill the poller's next poll. False: nothing changed.
   bool Serve(Session* session);
   // After the dispatcher: answers the polls whose wait is over, and removes idle pollers.
   void Tick(bool dispatch_done);
@@ -32,16 +35,24 @@ class Polls {
   Span next_deadline() const;
 
  private:
+  // Polls with a free slot go first, and then the oldest; tickets grow with time.
+  struct Place {
+    bool only_prefetches = false;
+    Ticket ticket;
+    friend auto operator<=>(const Place&, const Place&) = default;
+  };
   struct Poller {
     Session* session = nullptr;
     bool stored = false;
-    absl::btree_set<Ticket> line;                    // the polls to serve; tickets grow with time
+    absl::btree_set<Place> line;                     // the polls to serve
     absl::flat_hash_map<uint64_t, Ticket> requests;  // of the waiting polls that have one
   };
   struct Waiting {
     PollRequest poll;
     Poller* poller = nullptr;
     Span deadline = 0;  // elapsed; 0: the poll does not wait
+
+    Place place() const { return {poll.free_slots == 0, poll.ticket}; }
   };
   using Pollers = std::map<PollerIdentity, Poller>;
 
@@ -51,7 +62,7 @@ class Polls {
   void ScheduleIdleCheck(const Session& session, Span active);
   void RemoveIfIdle(SessionNumber number);
   void LeaveLine(const Waiting& waiting);
-  void Publish(Session* session);
+  void Publish(const Poller& poller);
   void Answer(Ticket ticket, absl::StatusOr<PollReply> reply);
 
   CoreContext& context_;

@@ -390,6 +390,11 @@ void CoreState::Start(Lease* lease, Time start_time) {
   changes_.updated_leases.push_back(lease->task);
 }
 
+void CoreState::UndoStart(Lease* lease) {
+  if (lease->started) --LeasesOf(lease->session).started;
+  lease->started = false;
+}
+
 void CoreState::MakeExceptional(Lease* lease) {
   lease->exceptional = true;
   changes_.updated_leases.push_back(lease->task);

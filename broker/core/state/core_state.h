@@ -375,6 +375,8 @@ class CoreState {
   void Start(Lease* lease, Time start_time);
   // The same for a lease that ends in this step: nobody will read of its start.
   void StartEnding(Lease* lease, Time start_time);
+  // For a pull lease that ends in this step, and whose task never ran.
+  void UndoStart(Lease* lease);
   void RequestCancel(Lease* lease);
   // Makes it a pull lease, or changes its terms. They end with the lease.
   void SetPullTerms(Lease* lease, const pull::LeaseTerms& terms);

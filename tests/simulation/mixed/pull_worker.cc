@@ -17,6 +17,11 @@ void PullWorker::Poll() {
   poll.poller.sqs = sqs_;
   poll.poller.durable_steps = !sqs_;
   poll.max_tasks = 3;
+  if (!sqs_ && context_.random.OneIn(2)) {
+    poll.prefetch = static_cast<uint32_t>(context_.random.Below(poll.max_tasks + 1));
+    poll.concurrency = 2;
+    poll.queue_order = poll.poller.queues;
+  }
   poll.wait = kSecond;
   poll.duration = context_.random.Between(sqs_ ? 0 : 1, 2) * kSecond;
   poll.request = context_.world.NextNumber();
@@ -27,11 +32,22 @@ void PullWorker::Poll() {
       CheckDelivery(context_, leased.delivery, WorkerProcess(), sent);
       if (context_.Misbehaves(15)) {
         context_.Call(pull::AbandonCommand{reply.ticket, {leased.delivery.task}});
+      } else if (!sqs_ && context_.Misbehaves(15)) {
+        ReturnUnstarted(leased.delivery);
       } else {
         sqs_ ? Consume(leased.delivery) : Run(leased.delivery);
       }
     }
   });
+}
+
+void PullWorker::ReturnUnstarted(const Delivery& delivery) {
+  const auto input = std::make_shared<SessionInput>();
+  TaskOutcome& outcome = input->outcomes.emplace_back();
+  outcome.task = delivery.task;
+  outcome.token = delivery.token;
+  outcome.kind = OutcomeKind::kReleased;
+  context_.Call(pull::ReportCommand{Ticket(), Handler(context_, delivery).spec().queue(), {}, input});
 }
 
 void PullWorker::Run(const Delivery& delivery) {
@@ -43,6 +59,9 @@ void PullWorker::Run(const Delivery& delivery) {
   }
   handler->Start([this, queue](SessionInput input, const std::function<void()>& accepted) {
     if (context_.Misbehaves(5)) return;
+    for (TaskOutcome& outcome : input.outcomes) {
+      if (outcome.kind == OutcomeKind::kReleased) outcome.run_duration = 1;  // it has started
+    }
     context_.Call(pull::ReportCommand{Ticket(), queue, {}, std::make_shared<SessionInput>(std::move(input))},
                   [accepted](const Reply& reply) {
                     if (reply.status.ok() && std::get<pull::ReportReply>(reply.value).refusals.empty()) accepted();

@@ -13,6 +13,7 @@ class PullWorker {
   void Poll();
 
  private:
+  void ReturnUnstarted(const Delivery& delivery);
   void Run(const Delivery& delivery);
   void Consume(const Delivery& delivery);
 
