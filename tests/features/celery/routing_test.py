@@ -138,10 +138,16 @@ class Bindings(CeleryCase):
 
     def test_a_path_in_the_url_separates_exchanges(self):
         self.serve()
-        for path in ("", "/shop", "/shop2"):
+        for path in ("", "/a+b", "/a+b2"):
             self.consume(Queue("billing", EVENTS, "#"), self.url() + path)
-        self.connect(f"{self.url()}/shop")
-        self.assertEqual(self.send("events", "k"), ["shop.billing"])
+        self.connect(f"{self.url()}/a+b")
+        self.assertEqual(self.send("events", "k"), ["a:2bb.billing"])
+
+    def test_a_priority_keeps_its_scale_in_the_queue_of_another_application(self):
+        self.serve(task_queue_max_priority=100, broker_transport_options={"priority_order": "rabbitmq"})
+        self.consume(Queue("billing", EVENTS, "#"))
+        result = self.app.send_task("shop.record", ["x"], exchange="events", routing_key="k", priority=20)
+        self.assertEqual(self.get(self.task_of(result))["priority"], 2)
 
     def test_a_fanout_exchange_reaches_queues_and_broadcast_readers(self):
         self.serve(task_queues=[Queue("audit", Exchange("everyone", "fanout"))], task_default_queue="audit")

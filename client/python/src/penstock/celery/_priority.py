@@ -16,6 +16,8 @@ class Priorities:
     def __init__(self, settings: Settings) -> None:
         self._order = settings.priority_order or ("redis" if settings.priority_steps else None)
         self._steps = settings.priority_steps or range(_HIGHEST + 1)
+        # For the queues of other applications.
+        self.default_maximum = 0
         self._maximums: dict[str, int] = {}
         self._quorum_queues: set[str] = set()
 
@@ -33,7 +35,7 @@ class Priorities:
         except TypeError, ValueError:
             priority = 0  # as on Redis
         if self._order == "rabbitmq":
-            maximum = max(self._maximums.get(queue, 0), _HIGHEST)
+            maximum = max(self._maximums.get(queue, self.default_maximum), _HIGHEST)
             return round(min(priority, maximum) * _HIGHEST / maximum)
         if priority and self._order is None and queue in self._quorum_queues:
             raise _ambiguous(f"a task for the quorum queue {queue} has a priority")

@@ -104,7 +104,7 @@ def _destinations(http: Http, settings: Settings, routes: Routes, exchange: str,
         channel in stored and routes.exchange_types.get(exchange, "fanout") == "fanout"
     )
     # The other queues come first, because they are the ones for which a sender may lack the submit permission.
-    return [queue.removeprefix(settings.prefix) for queue in others] + own, has_readers
+    return [queue.removeprefix(settings.queue_name("")) for queue in others] + own, has_readers
 
 
 def _inherit_group(envelope: Envelope, header: str) -> Envelope:

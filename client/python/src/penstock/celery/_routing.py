@@ -70,6 +70,8 @@ class Routes:
         self._settings = settings
         for app in apps_of(settings):
             self.event_exchanges.add(app.conf.event_exchange)
+            if app.conf.task_queue_max_priority:
+                self.priorities.default_maximum = int(app.conf.task_queue_max_priority)
             self._default_exchanges.add(app.amqp.default_exchange.name)
             for queue in list(app.amqp.queues.values()):
                 self._add_configured(queue)
