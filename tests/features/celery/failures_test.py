@@ -17,7 +17,7 @@ class Pool:
 
     def setUp(self):
         super().setUp()
-        self.serve(**SHORT_LEASE)
+        self.serve(imports=["keep_prefetched"], **SHORT_LEASE)
 
     def prefetch(self):
         results = [shop.record.delay(f"prefetched{number}") for number in range(2)]

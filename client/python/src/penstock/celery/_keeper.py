@@ -12,11 +12,15 @@ from collections.abc import Callable, Iterable
 from penstock._clock import monotonic
 from penstock._proto import worker_service_pb2 as pb
 from penstock.celery._http import BrokerError, Http
-from penstock.celery._lease import Lease, series_of
+from penstock.celery._lease import EXPIRED_REASON, Lease, series_of
 from penstock.celery._settings import Settings
 from penstock.celery._threads import NativeLock, PerProcess, Retries, Waker, log, start_thread
 
 _BATCH = 100
+# Half of the smallest limits.message.
+_BATCH_BYTES = 64 << 10
+# Each needs a call of its own, and must not hold up renewals.
+_CANCELLATIONS_PER_ROUND = 20
 _RENEWALS_PER_LEASE = 6
 # The pause after reporting outcomes, so that those of short tasks share a call.
 _REPORT_PAUSE = 0.02
@@ -95,11 +99,18 @@ class Keeper:
                 lease.started_at, lease.can_withdraw = monotonic(), False
             return lease.is_active
 
-    def withdraw(self, lease: Lease) -> None:
+    def hand_over(self, lease: Lease) -> bool:
+        """Keeps a task from being withdrawn, because its consumer may run it at any time. False: it is too late."""
+        with self._lock:
+            lease.can_withdraw = False
+            return lease.outcome is None
+
+    def withdraw(self, lease: Lease) -> bool:
         """Returns a task to its queue, unless it has started."""
         with self._lock:
-            if lease.can_withdraw:
+            if can_withdraw := lease.can_withdraw and lease.outcome is None:
                 lease.release()
+            return can_withdraw
 
     def revoke(self, lease: Lease) -> bool:
         """Cancels a task, unless it has started."""
@@ -160,8 +171,7 @@ class Keeper:
                 except Exception as error:
                     next_renewal = monotonic() + renewals.failed(error)
             try:
-                with self._lock:
-                    finished = list(self._finished)
+                finished = self._next_reports()
                 _for_each_batch(self._finish, http, finished)
                 reports.succeeded()
                 if finished:
@@ -169,6 +179,13 @@ class Keeper:
                 self._waker.wait(next_renewal - monotonic())
             except Exception as error:
                 time.sleep(reports.failed(error))
+
+    def _next_reports(self) -> list[Lease]:
+        with self._lock:
+            cancelled = [lease for lease in self._finished if lease.cancel_reason]
+            if postponed := cancelled[_CANCELLATIONS_PER_ROUND:]:
+                self._waker.wake()
+            return list(self._finished.difference(postponed))
 
     def _renew(self, http: Http) -> None:
         leases = self.held()
@@ -213,8 +230,17 @@ class Keeper:
             assert lease.outcome is not None
             outcome = request.outcomes.add(task_id=delivery.task_id, fencing_token=delivery.fencing_token)
             outcome.MergeFrom(lease.outcome)
-            if lease.cancel_reason and _request_cancellation(http, lease):
+            if lease.cancel_reason == EXPIRED_REASON:
+                # The failure of a cancelled task tells other workers that Celery knows.
+                if not _request_cancellation(http, lease):
+                    outcome.completed.result = b"Not run: the task has expired."
+                    outcome.completed.content_type = "text/plain; charset=utf-8"
+            elif lease.cancel_reason and _request_cancellation(http, lease):
                 outcome.cancelled.SetInParent()
+        if (half := len(leases) // 2) and request.ByteSize() > _BATCH_BYTES:
+            self._finish(http, queue, leases[:half])
+            self._finish(http, queue, leases[half:])
+            return
         response = pb.FinishResponse.FromString(http.call("WorkerService/Finish", request))
         refusals = {refusal.fencing_token: refusal for refusal in response.refusals}
         for lease, delivery in sent:

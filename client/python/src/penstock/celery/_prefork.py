@@ -3,65 +3,49 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
 from typing import Any
 
 from celery.concurrency.asynpool import AsynPool
-from celery.concurrency.prefork import TaskPool
 
 
-def install() -> None:
-    task_pool: Any = TaskPool
-    task_pool.stop = _extend_stop(task_pool.stop)
-    pool: Any = AsynPool
-    pool.close = _extend_close(pool.close)
-    pool.flush = _extend_flush(pool.flush)
+def attach(consumer: Any) -> None:
+    """Changes only this worker's pool, which must have started."""
+    task_pool = consumer.pool
+    pool: Any = task_pool._pool
+    if isinstance(pool, AsynPool):
+        task_pool.stop = functools.partial(_stop, task_pool)
+        vars(pool).update(close=functools.partial(_close, pool), flush=functools.partial(_flush, pool))
 
 
-def _extend_stop(original: Callable[[Any], None]) -> Callable[[Any], None]:
+def _stop(task_pool: Any) -> None:
     """A cold shutdown stops the pool in a signal handler, where a write that it has interrupted cannot continue."""
-
-    @functools.wraps(original)
-    def stop(task_pool: Any) -> None:
-        pool = task_pool._pool
-        if isinstance(pool, AsynPool) and any(job._writer().gi_running for job in _partly_written(pool)):
-            task_pool.close = task_pool.stop  # the worker closes the pool as soon as its event loop ends
-        else:
-            original(task_pool)
-
-    return stop
+    pool = task_pool._pool
+    if pool is not None and any(job._writer().gi_running for job in _partly_written(pool)):
+        task_pool.close = task_pool.stop  # the worker closes the pool as soon as its event loop ends
+    else:
+        type(task_pool).stop(task_pool)
 
 
-def _extend_close(original: Callable[[Any], None]) -> Callable[[Any], None]:
+def _close(pool: Any) -> None:
     """A closed pool abandons a partly written job, whose process then never exits."""
-
-    @functools.wraps(original)
-    def close(pool: Any) -> None:
-        for job in _partly_written(pool):
-            pool._flush_writer(job._write_to, job._writer())
-        original(pool)
-
-    return close
+    for job in _partly_written(pool):
+        pool._flush_writer(job._write_to, job._writer())
+    type(pool).close(pool)
 
 
-def _extend_flush(original: Callable[[Any], None]) -> Callable[[Any], None]:
+def _flush(pool: Any) -> None:
     """A flush discards every job whose acceptance the pool has not read yet.
 
     A process that has the job runs it anyway. Without its outcome, the task would return to its queue and run again.
     """
-
-    @functools.wraps(original)
-    def flush(pool: Any) -> None:
-        kept = _jobs_in_transit(pool)
+    kept = _jobs_in_transit(pool)
+    for job in kept:
+        job.discard = lambda: None
+    try:
+        type(pool).flush(pool)
+    finally:
         for job in kept:
-            job.discard = lambda: None
-        try:
-            original(pool)
-        finally:
-            for job in kept:
-                del job.discard
-
-    return flush
+            del job.discard
 
 
 def _partly_written(pool: Any) -> list[Any]:

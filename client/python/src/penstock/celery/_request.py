@@ -1,6 +1,7 @@
 """Reports the start and the outcome of Celery's requests, which an acknowledgement does not carry.
 
-This module, _prefork.py and _worker.py use Celery's internals. tests/features/celery checks every supported version.
+This module, _prefork.py, _slots.py and _worker.py use Celery's internals. tests/features/celery checks every supported
+version.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import functools
 import sys
 import weakref
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any, NoReturn
 
@@ -16,7 +18,7 @@ from celery.backends.base import DisabledBackend
 from celery.exceptions import Ignore, MaxRetriesExceededError, TaskRevokedError, WorkerLostError
 from celery.worker import state
 
-from penstock.celery import _revocation
+from penstock.celery import _chords, _revocation
 from penstock.celery._keeper import Keeper, keepers
 from penstock.celery._lease import Lease
 from penstock.celery._threads import log, start_thread
@@ -34,15 +36,20 @@ def track(request: Any, consumer: Any, lease: Lease) -> None:
     request.__class__ = _tracked_class(request.__class__)
     request.penstock_run = _Run(lease, keepers.get(transport.settings), consumer)
     lease.request, lease.can_withdraw = weakref.ref(request), True
-    call_soon = transport.call_soon
-    if type(consumer.pool).__module__ == "celery.concurrency.gevent":  # its consumer blocks while the pool is full
-        gevent = sys.modules["gevent"]
-        call_soon = functools.partial(gevent.get_hub().loop.run_callback_threadsafe, gevent.spawn)
-    lease.on_cancel = functools.partial(call_soon, functools.partial(_terminate, lease.request))
+    lease.on_cancel = functools.partial(scheduler_of(consumer, transport), functools.partial(_terminate, lease.request))
     was_scheduled = request.eta and request.message.envelope.task_fields().get("eta")
     # Celery raises the prefetch limit for each ETA, even a past one. A distant one means that an operator ran the task.
     if was_scheduled and not timedelta() < request.eta - datetime.now(UTC) <= _CLOCK_TOLERANCE:
         request._eta = None
+
+
+def scheduler_of(consumer: Any, transport: Any) -> Callable[[Callable[[], None]], None]:
+    """Returns a function with which any thread can run an action on the consumer's thread. Call it on that thread."""
+    call_soon: Callable[[Callable[[], None]], None] = transport.call_soon
+    if type(consumer.pool).__module__ == "celery.concurrency.gevent":  # its consumer blocks while the pool is full
+        gevent = sys.modules["gevent"]
+        call_soon = functools.partial(gevent.get_hub().loop.run_callback_threadsafe, gevent.spawn)
+    return call_soon
 
 
 def discard_revoked() -> None:
@@ -118,7 +125,7 @@ class _Run:
             self.skip(request)
 
     def skip(self, request: Any) -> NoReturn:
-        self._drop(request)
+        self.drop(request)
         if self.waits_for_free_process:
             # Celery would skip the others recursively, and overflow the stack if there are many.
             waiting = self._controller.semaphore._waiting
@@ -126,8 +133,20 @@ class _Run:
                 run = getattr(entry[1][0], "penstock_run", None)
                 if run is not None and not run.lease.is_active:
                     waiting.remove(entry)
-                    run._drop(entry[1][0])
+                    run.drop(entry[1][0])
         raise TaskRevokedError(request.id)
+
+    def drop(self, request: Any) -> None:
+        self.lease.release()
+        state.reserved_requests.discard(request)
+        if state.requests.get(task_id := request.id) is request:
+            state.requests.pop(task_id, None)
+
+    def fail(self, request: Any, kind: str, message: str, detail: str = "") -> None:
+        """For a failure that Celery has recorded."""
+        if _chords.counts_failure(request):
+            self.lease.mark_counted()
+        self.lease.fail(kind, message, detail)
 
     def report_lost_run(self, request: Any) -> None:
         """Fails the task in Celery too, so that callers and chords stop waiting for it."""
@@ -149,7 +168,7 @@ class _Run:
             log.exception("Cannot record the failure of task %s in the result backend", request.id)
             self.lease.fail("WorkerLostError", message)
 
-    def report_failure(self, exc_info: Any) -> None:
+    def report_failure(self, request: Any, exc_info: Any) -> None:
         error = _error_of(exc_info)
         if isinstance(error, Ignore) or self.last_event == "task-succeeded":
             self.lease.complete()
@@ -157,7 +176,7 @@ class _Run:
             self.lease.complete(f"Celery retries this task as a new one with the same tag. {error}")
         else:
             kind = getattr(error, "exc_cls_name", type(error).__name__)  # Celery wraps what it cannot pickle
-            self.lease.fail(kind, _text_of(error), exc_info.traceback or "")
+            self.fail(request, kind, _text_of(error), exc_info.traceback or "")
 
     def _is_pool_full(self) -> bool:
         """Counts only tasks that will release the semaphore."""
@@ -170,12 +189,6 @@ class _Run:
 
     def _needs_marker(self, request: Any) -> bool:
         return not request.task.acks_late or self.lease.delivery.attempt > 1
-
-    def _drop(self, request: Any) -> None:
-        self.lease.release()
-        state.reserved_requests.discard(request)
-        if state.requests.get(task_id := request.id) is request:
-            del state.requests[task_id]
 
 
 @functools.lru_cache(maxsize=4_096)
@@ -228,7 +241,7 @@ def _tracked_class(base: Any) -> type:
             try:
                 return super().on_failure(exc_info, *args, **options)
             finally:
-                self.penstock_run.report_failure(exc_info)
+                self.penstock_run.report_failure(self, exc_info)
 
         def on_retry(self, exc_info: Any) -> None:
             super().on_retry(exc_info)
@@ -240,8 +253,8 @@ def _tracked_class(base: Any) -> type:
                 super().on_timeout(soft, timeout)
             finally:
                 if not soft:
-                    self.penstock_run.lease.fail(
-                        "TimeLimitExceeded", f"the task exceeded its time limit of {timeout} s"
+                    self.penstock_run.fail(
+                        self, "TimeLimitExceeded", f"the task exceeded its time limit of {timeout} s"
                     )
 
         def send_event(self, type: str, **fields: Any) -> None:
@@ -263,6 +276,8 @@ def _tracked_class(base: Any) -> type:
             super().reject(requeue)
 
         def _announce_revoked(self, reason: str, terminated: bool, signum: Any, expired: bool) -> None:
+            if _chords.counts_failure(self, revoked=True):
+                self.penstock_run.lease.mark_counted()
             self.penstock_run.lease.revoke(expired=bool(expired))
             super()._announce_revoked(reason, terminated, signum, expired)
 

@@ -1,4 +1,4 @@
-"""Background work on native threads, so that a CPU-bound task under gevent cannot stop lease renewal."""
+"""Background work on native threads, so that a CPU-bound task in a green pool cannot stop lease renewal."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ import select
 import socket
 import sys
 import time
+from collections import deque
 from collections.abc import Callable
 from typing import Any
 
@@ -21,7 +22,7 @@ from penstock.celery._settings import Settings
 
 log = logging.getLogger("penstock.celery")
 
-# gevent does not patch this lock, so never hold it across I/O. It is reentrant for Celery's signal handlers.
+# gevent and eventlet do not patch this lock, so never hold it across I/O. It is reentrant for Celery's signal handlers.
 NativeLock: Callable[[], contextlib.AbstractContextManager[Any]] = vars(_thread)["RLock"]
 
 # By process ID, the gevent hubs of the background threads.
@@ -35,6 +36,11 @@ def warn_once(message: str) -> None:
 
 
 def start_thread(target: Callable[[], None]) -> None:
+    if (patcher := sys.modules.get("eventlet.patcher")) is not None and patcher.is_monkey_patched("thread"):
+        native = patcher.original("_thread")
+        _relay_logs_to_eventlet(native.get_ident)
+        native.start_new_thread(target, ())
+        return
     monkey = sys.modules.get("gevent.monkey")
     if monkey is None or not monkey.is_module_patched("threading"):
         _thread.start_new_thread(target, ())
@@ -52,6 +58,28 @@ def start_thread(target: Callable[[], None]) -> None:
                 hubs.discard(hub)
 
     monkey.get_original("_thread", "start_new_thread")(run_with_hub, ())
+
+
+@functools.cache
+def _relay_logs_to_eventlet(native_thread_id: Callable[[], int]) -> None:
+    """The locks of log handlers are green, and eventlet cannot wake a waiter on another native thread."""
+    home, records, waker = native_thread_id(), deque[logging.LogRecord](), Waker()
+
+    def is_at_home(record: logging.LogRecord) -> bool:
+        if native_thread_id() == home:
+            return True
+        records.append(record)
+        waker.wake()
+        return False
+
+    def relay() -> None:
+        while True:
+            waker.wait()
+            while records:
+                log.handle(records.popleft())
+
+    log.addFilter(is_at_home)
+    sys.modules["eventlet"].spawn_n(relay)
 
 
 def park_threads() -> None:
