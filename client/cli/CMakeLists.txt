@@ -8,7 +8,7 @@ penstock_library(penstock_cli
   UNIT    key_command.cc live_terminal.cc output.cc queue_command.cc finding_text.cc queue_resets.cc queue_watch.cc schedule_command.cc status_command.cc
           cost_option.cc
           status_screen.cc table.cc task_change_command.cc task_command.cc task_fields.cc task_filter_options.cc task_lists.cc
-          task_view.cc task_wait.cc throttle_command.cc tls_command.cc top_command.cc worker_command.cc stats_command.cc yaml_output.cc
+          celery_task.cc task_view.cc task_wait.cc throttle_command.cc tls_command.cc top_command.cc worker_command.cc stats_command.cc yaml_output.cc
           deletion.cc task_delete_command.cc task_selector.cc task_stream_command.cc files/attach.cc files/file_commands.cc
   UNIT    workflow/definition.cc workflow/source_map.cc workflow/task_options.cc workflow/view.cc workflow/workflow_command.cc
           workflow/yaml_document.cc bench/workflow_bench.cc spool_command.cc cache_command.cc source_command.cc source_view.cc

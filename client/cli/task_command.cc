@@ -30,12 +30,12 @@ absl::StatusOr<v1::Task> GetTask(CommandContext& context, const std::string& id,
 }
 
 // With why it waits, where it stands, and when it may start, if it waits and somebody can say.
-std::string RenderWithReasons(CommandContext& context, const v1::Task& task) {
+std::string RenderWithReasons(CommandContext& context, const v1::Task& task, bool payload_requested) {
   const bool waits = task.state() == v1::TASK_STATE_SCHEDULED || task.state() == v1::TASK_STATE_AVAILABLE ||
                      task.state() == v1::TASK_STATE_RETRYABLE || task.state() == v1::TASK_STATE_BLOCKED;
-  if (!waits) return RenderTask(context, task);
+  if (!waits) return RenderTask(context, task, nullptr, payload_requested);
   const auto explain = Call(context, &TaskStub::ExplainTask, task.task_id());
-  return RenderTask(context, task, explain.ok() ? &*explain : nullptr);
+  return RenderTask(context, task, explain.ok() ? &*explain : nullptr, payload_requested);
 }
 
 struct GetArguments {
@@ -46,7 +46,7 @@ struct GetArguments {
 absl::StatusOr<int> ShowTasks(CommandContext& context, const GetArguments& arguments) {
   return ForEachTask(context, arguments.tasks, [&](const std::string& id) -> absl::Status {
     ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, id, arguments.payload));
-    return PrintStory(context, task, id, [&] { return RenderWithReasons(context, task); });
+    return PrintStory(context, task, id, [&] { return RenderWithReasons(context, task, arguments.payload); });
   });
 }
 

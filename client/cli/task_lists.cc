@@ -99,7 +99,7 @@ absl::Status ListNewest(CommandContext& context, const ListArguments& arguments)
     std::erase_if(row, [](const ColumnCell& entry) { return entry.column.title == "DURATION"; });
     row.push_back({{.title = "RUN TIME", .right = true, .optional = 1},
                    task.has_run_duration() ? penstock::FormatDuration(FromProto(task.run_duration())) : "-"});
-    row.push_back({{.title = "PAYLOAD", .shrink_to = 16}, Printable(task.payload_preview())});
+    row.push_back({{.title = "PAYLOAD", .shrink_to = 16}, PayloadPreview(task)});
     if (arguments.show_last_error) AddLastErrorColumn(task, &row);
     list.Add(task, row);
   };

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "client/cli/celery_task.h"
 #include "client/cli/estimate_text.h"
 #include "client/cli/output.h"
 #include "client/cli/task_fields.h"
@@ -38,8 +39,14 @@ ColumnCell SparseCell(const char* title, int optional, const std::string& text) 
 
 class Story : private Facts {
  public:
-  Story(const CommandContext& context, const v1::Task& task)
-      : Facts(kLabelWidth), context_(context), task_(task), now_(context.Now()), color_(context.Color()) {}
+  Story(const CommandContext& context, const v1::Task& task, bool payload_requested)
+      : Facts(kLabelWidth),
+        context_(context),
+        task_(task),
+        now_(context.Now()),
+        color_(context.Color()),
+        is_celery_(IsCeleryTask(task)),
+        hides_message_(is_celery_ && !payload_requested) {}
 
   // `explained`: lines that say why it is not running.
   std::string Render(const std::string& explained) {
@@ -52,6 +59,7 @@ class Story : private Facts {
     if (explained.empty()) Add("waiting", Paint(Printable(task_.waiting_reason()), Style::kYellow, color_));
     Add("queue", Printable(spec.queue()));
     Add("type", Printable(spec.type()));
+    if (is_celery_) AddCeleryCall();
     Add("release", Printable(task_.release()));
     Add("parent", ParentText(spec));
     Add("step", Printable(CurrentStepText(task_)));
@@ -61,8 +69,10 @@ class Story : private Facts {
     }
     Add("tags", Printable(absl::StrJoin(spec.tags(), ", ")));
     const std::map<std::string, std::string> headers(spec.headers().begin(), spec.headers().end());
-    for (const auto& [key, value] : headers) Add("header", Printable(fmt::format("{}={}", key, value)));
-    if (spec.has_unique_key()) Add("unique", UniqueKey());
+    for (const auto& [key, value] : headers) {
+      if (!hides_message_ || key != kCeleryHeader) Add("header", Printable(fmt::format("{}={}", key, value)));
+    }
+    if (spec.has_unique_key() && !is_celery_) Add("unique", UniqueKey());
     Add("cache key", Printable(spec.cache().effective_key()));
     ShowTaskFields(spec, this);
     const std::map<std::string, std::string> labels(spec.worker_labels().begin(), spec.worker_labels().end());
@@ -75,13 +85,16 @@ class Story : private Facts {
       const std::string reported = ", reported " + Relative(FromProto(progress.update_time()), now_);
       Add("progress", ProgressText(progress) + (progress.has_update_time() ? reported : ""));
     }
-    if (!spec.payload().empty()) Add("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
+    if (!hides_message_ && !spec.payload().empty()) {
+      Add("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
+    }
     const bool done = task_.state() == v1::TASK_STATE_COMPLETED || task_.state() == v1::TASK_STATE_CANCELLED;
     if (done && !task_.input_kept() && !task_.withheld()) {
       Add("payload", fmt::format("not kept; to keep future ones: penstock queue update {} --keep-input yes",
                                  Printable(spec.queue())));
     }
-    if (!task_.checkpoint().empty()) Add("checkpoint", Bytes(task_.checkpoint(), "", "checkpoint"));
+    // A Celery task's checkpoint is only the worker's start marker.
+    if (!is_celery_ && !task_.checkpoint().empty()) Add("checkpoint", Bytes(task_.checkpoint(), "", "checkpoint"));
     if (IsUnavailableResult(task_.result_content_type())) Add("result", "unavailable; see the task's log");
     if (!task_.result().empty()) Add("result", Bytes(task_.result(), task_.result_content_type(), "result"));
     AddFileFacts(task_, this);
@@ -94,9 +107,22 @@ class Story : private Facts {
   }
 
  private:
+  void AddCeleryCall() {
+    if (task_.withheld()) return;
+    const CeleryCall call = CeleryCallOf(task_.spec());
+    if (call.name != task_.spec().type()) Add("name", call.name);
+    Add("args", call.args);
+    Add("kwargs", call.kwargs);
+    if (call.args.empty() && call.kwargs.empty()) {
+      if (hides_message_) Add("args", "hidden; see penstock task get --payload " + task_.task_id());
+    } else if (task_.revision() > (task_.dead_letter_source().empty() ? 0U : 1U)) {
+      Add("edited", "the arguments are shown as they were sent");
+    }
+  }
+
   std::string State() const {
     std::string state = Paint(StateWord(task_.state()), StyleOf(task_.state()), color_);
-    if (task_.state() == v1::TASK_STATE_DEAD) state += fmt::format(", {}", ReasonWord(task_.dead_reason()));
+    if (task_.state() == v1::TASK_STATE_DEAD) state += fmt::format(", {}", ReasonWord(task_));
     if (!task_.dead_letter_source().empty()) state += ", dead-lettered from " + Printable(task_.dead_letter_source());
     if (!task_.superseded_by().empty()) state += ", superseded by task " + Printable(task_.superseded_by());
     if (task_.has_stop()) state += ", stopped";
@@ -135,7 +161,7 @@ class Story : private Facts {
     add("ended", task_.has_end_time(), task_.end_time());
     Add("duration", WorkflowDurationText(task_, now_));
     if (task_.has_forget_time()) Add("retention", "ends " + RelativeAndExact(FromProto(task_.forget_time()), now_));
-    if (!task_.spec().has_workflow() && (task_.has_run_timeout() || task_.spec().has_run_timeout())) {
+    if (!is_celery_ && !task_.spec().has_workflow() && (task_.has_run_timeout() || task_.spec().has_run_timeout())) {
       const auto& timeout = task_.has_run_timeout() ? task_.run_timeout() : task_.spec().run_timeout();
       Add("timeout", penstock::FormatDuration(FromProto(timeout)) + " per attempt");
     }
@@ -143,7 +169,9 @@ class Story : private Facts {
 
   std::string Attempts() const {
     const int max = task_.max_attempts() > 0 ? task_.max_attempts() : task_.spec().retry_policy().max_attempts();
-    std::string attempts = max == 0 ? std::to_string(task_.attempt()) : fmt::format("{} of {}", task_.attempt(), max);
+    // Celery does its own retries.
+    std::string attempts =
+        max == 0 || is_celery_ ? std::to_string(task_.attempt()) : fmt::format("{} of {}", task_.attempt(), max);
     if (task_.lost_runs() > 0)
       attempts += fmt::format("; lost runs: {}, crashes: {}", task_.lost_runs(), task_.crashes());
     return attempts;
@@ -191,6 +219,8 @@ class Story : private Facts {
   const v1::Task& task_;
   const absl::Time now_;
   const bool color_;
+  const bool is_celery_;
+  const bool hides_message_;
 };
 
 std::string StepOfChild(const v1::TaskParent& parent) {
@@ -201,7 +231,7 @@ std::string StepOfChild(const v1::TaskParent& parent) {
 // What is worth saying about a task in a list.
 Cell NoteOf(const v1::Task& task) {
   if (!task.superseded_by().empty()) return "superseded by " + task.superseded_by();
-  if (task.state() == v1::TASK_STATE_DEAD) return ReasonWord(task.dead_reason());
+  if (task.state() == v1::TASK_STATE_DEAD) return ReasonWord(task);
   if (!task.dead_letter_source().empty() && task.state() != v1::TASK_STATE_RUNNING)
     return "dead-lettered from " + task.dead_letter_source();
   if (task.stuck()) return Cell("stuck", Style::kYellow);
@@ -260,6 +290,11 @@ std::string ReasonWord(v1::DeadReason reason) {
   return Word(v1::DeadReason_Name(reason), "DEAD_REASON_");
 }
 
+std::string ReasonWord(const v1::Task& task) {
+  return task.dead_reason() == v1::DEAD_REASON_REJECTED && IsCeleryTask(task) ? "failed"
+                                                                              : ReasonWord(task.dead_reason());
+}
+
 std::string ErrorLine(const v1::TaskError& error) {
   return Printable(StripAnsi(error.type().empty() ? error.message() : error.type() + ": " + error.message()));
 }
@@ -304,8 +339,10 @@ std::string RetryAdvice(const std::string& id, const v1::ExplainTaskResponse& ex
   return refused ? Printable(explain.reasons(0).text()) : "penstock workflow retry " + id;
 }
 
-std::string RenderTask(const CommandContext& context, const v1::Task& task, const v1::ExplainTaskResponse* explain) {
-  return Story(context, task).Render(explain == nullptr ? "" : ExplainLines(context, *explain, kLabelWidth));
+std::string RenderTask(const CommandContext& context, const v1::Task& task, const v1::ExplainTaskResponse* explain,
+                       bool payload_requested) {
+  return Story(context, task, payload_requested)
+      .Render(explain == nullptr ? "" : ExplainLines(context, *explain, kLabelWidth));
 }
 
 std::string RenderExplanation(const CommandContext& context, const std::string& id,
@@ -324,7 +361,7 @@ std::string RenderDeadExplanation(const CommandContext& context, const v1::Task&
   Facts facts(kLabelWidth);
   facts.Add("task", Paint(task.task_id(), Style::kBold, context.Color()));
   facts.Add("state", Paint(StateWord(task.state()), StyleOf(task.state()), context.Color()));
-  facts.Add("reason", ReasonWord(task.dead_reason()));
+  facts.Add("reason", ReasonWord(task));
   if (!task.attempts().empty() && task.attempts().rbegin()->has_error()) {
     facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
   }
@@ -346,7 +383,7 @@ Row TaskRow(const v1::Task& task, absl::Time now) {
           {{.title = "DUE", .right = true, .optional = 1}, waits ? Relative(FromProto(task.run_time()), now) : "-"},
           {{.title = "ENDED", .right = true, .optional = 1}, Relative(FromProto(task.end_time()), now)},
           {{.title = "WORKER", .shrink_to = 10, .optional = 1}, task.worker().empty() ? "-" : task.worker()},
-          SparseCell("UNIQUE KEY", 5, task.spec().unique_key().key()),
+          SparseCell("UNIQUE KEY", 5, IsCeleryTask(task) ? "" : task.spec().unique_key().key()),
           SparseCell("FIFO KEY", 3, task.spec().key()),
           SparseCell("GROUP", 3, task.spec().group()),
           SparseCell("TAGS", 4, absl::StrJoin(task.spec().tags(), ",")),
@@ -355,6 +392,13 @@ Row TaskRow(const v1::Task& task, absl::Time now) {
           SparseCell("RELEASE", 5, task.release()),
           SparseCell("DURATION", 5, WorkflowDurationText(task, now)),
           {{.title = "NOTES", .shrink_to = 16}, NoteOf(task)}};
+}
+
+std::string PayloadPreview(const v1::Task& task) {
+  if (!IsCeleryTask(task)) return Printable(task.payload_preview());
+  constexpr int kPreviewColumns = 200;
+  const CeleryCall call = CeleryCallOf(task.spec());
+  return Cut(call.kwargs.empty() || call.kwargs == "{}" ? call.args : call.args + " " + call.kwargs, kPreviewColumns);
 }
 
 }  // namespace penstock::cli

@@ -19,6 +19,8 @@ std::string StateWord(v1::TaskState state);
 Style StyleOf(v1::TaskState state);
 // "attempts used up".
 std::string ReasonWord(v1::DeadReason reason);
+// The same, but "failed" for a Celery task, whose worker reports every failure as a rejection.
+std::string ReasonWord(const v1::Task& task);
 // "SmtpError: connection refused", printable, on one line.
 std::string ErrorLine(const v1::TaskError& error);
 
@@ -39,8 +41,9 @@ std::string RetryAdvice(const std::string& id, const v1::ExplainTaskResponse& ex
 
 // The whole story, every attempt with its error included.
 // `explain`: why it is not running, if it waits and that is known.
+// A Celery task's raw message is shown only if `payload_requested`.
 std::string RenderTask(const CommandContext& context, const v1::Task& task,
-                       const v1::ExplainTaskResponse* explain = nullptr);
+                       const v1::ExplainTaskResponse* explain = nullptr, bool payload_requested = false);
 // The beginning of it, as far as `explain` knows it.
 std::string RenderExplanation(const CommandContext& context, const std::string& id,
                               const v1::ExplainTaskResponse& explain);
@@ -50,6 +53,8 @@ std::string RenderDeadExplanation(const CommandContext& context, const v1::Task&
 
 // A task in a list.
 Row TaskRow(const v1::Task& task, absl::Time now);
+// The start of the payload of a task from SearchTasks, or a Celery task's arguments. Printable.
+std::string PayloadPreview(const v1::Task& task);
 
 }  // namespace penstock::cli
 

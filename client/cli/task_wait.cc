@@ -185,7 +185,7 @@ bool BatchWait::Fetch(size_t first) {
 int ReportOutcome(CommandContext& context, const v1::Task& task) {
   if (task.state() == v1::TASK_STATE_COMPLETED) return kExitOk;
   std::string what = fmt::format("task {} is {}", task.task_id(), StateWord(task.state()));
-  if (task.state() == v1::TASK_STATE_DEAD) what += fmt::format(" ({})", ReasonWord(task.dead_reason()));
+  if (task.state() == v1::TASK_STATE_DEAD) what += fmt::format(" ({})", ReasonWord(task));
   const auto& attempts = task.attempts();
   if (!attempts.empty() && attempts.rbegin()->has_error()) what += ": " + ErrorLine(attempts.rbegin()->error());
   context.Error(absl::UnknownError(

@@ -18,7 +18,7 @@ endfunction()
 penstock_library_check(Python python-venv)
 penstock_library_check(TypeScript node>=26 npm)
 penstock_library_check(Go go>=1.27)
-penstock_package_check(dashboard broker/dashboard node>=26 npm chromium etcd nginx)
+penstock_package_check(dashboard broker/dashboard node>=26 npm chromium etcd nginx FULL_REQUIRES python-venv)
 
 # All libraries together, in network namespaces. These tests build the drivers in the libraries' directories.
 set(options AREA failover BUILDS programs FILTER unittest IMPORTS languages REQUIRES python-venv node>=26 npm go>=1.27 ip COST 30 TIMEOUT 1200)
