@@ -17,6 +17,7 @@ WebServerOptions SqsServerOptions(const BrokerOptions& options, size_t connectio
   if (options.UsesTls()) server.tls = options.tls;
   // Every long poll needs a connection, and all may come through one load balancer.
   server.connections_max = server.connections_per_address_max = connections_max;
+  server.connections_option = "sqs.connections";
   server.connection_bytes = 16 << 10;
   server.raw_target = true;
   server.body_bytes_max = 8 << 20;  // JSON may escape each byte of a 1 MiB message as six

@@ -233,6 +233,7 @@ std::string_view Listener::Judge(int fd, const Peer& peer, bool* own) {
   *own = own_.erase(peer) > 0;
   if (*own) return ConnectionLimit::kNone;
   const std::string_view reached = open_.Judge(peer, ElapsedNow());
+  if (reached == ConnectionLimit::kInAll) return options_.connections_option;
   if (reached != ConnectionLimit::kNone) return reached;
   open_.Add(fd, peer);
   ++accepted_;

@@ -30,6 +30,8 @@ struct ListenerOptions {
   // Connections at a time, in all and from one address (Peer::Network).
   size_t connections_max = 10'000;
   size_t connections_per_address_max = 2'000;
+  // The option that sets connections_max, for the log.
+  std::string_view connections_option = ConnectionLimit::kInAll;
   // Where to ask for the calls of a connection; outlives the listener. Null: it may have any number.
   CallCounts* calls = nullptr;
   uint64_t calls_max = 3'000;  // as in CallBudget

@@ -22,9 +22,10 @@ std::string_view OpenConnections::Judge(const Peer& peer, absl::Duration now) {
 }
 
 std::string_view OpenConnections::Compare(const HostBytes& network) const {
+  if (connections_.size() >= in_all_max_) return ConnectionLimit::kInAll;
   const auto of_network = by_network_.find(network);
   if (of_network != by_network_.end() && of_network->second >= per_address_max_) return ConnectionLimit::kPerAddress;
-  return connections_.size() >= in_all_max_ ? ConnectionLimit::kInAll : ConnectionLimit::kNone;
+  return ConnectionLimit::kNone;
 }
 
 void OpenConnections::Add(int fd, const Peer& peer) {

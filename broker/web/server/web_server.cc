@@ -47,6 +47,7 @@ class WebServerImpl final : public WebServer {
     listening.address = options.address;
     listening.connections_max = options.connections_max;
     listening.connections_per_address_max = options.connections_per_address_max;
+    listening.connections_option = options.connections_option;
     ASSIGN_OR_RETURN(listener_, Listener::Open(listening));
     const unsigned int flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_NO_LISTEN_SOCKET;
     // The library wants a certificate to start with. Each connection gets its own from WebTls.

@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "absl/status/statusor.h"
@@ -24,6 +25,8 @@ struct WebServerOptions {
   std::optional<TlsOptions> tls = std::nullopt;
   size_t connections_max = 1'000;
   size_t connections_per_address_max = 1'000;
+  // The option that sets connections_max, for the log.
+  std::string_view connections_option = "limits.web_connections";
   // For a request's headers and I/O buffers. libmicrohttpd clears this memory after every request.
   size_t connection_bytes = 48 << 10;
   // Fill HttpRequest::target instead of HttpRequest::query.
