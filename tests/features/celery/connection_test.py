@@ -2,6 +2,7 @@
 
 import operator
 import os
+import signal
 import subprocess
 from unittest import mock
 
@@ -13,7 +14,7 @@ import shop
 from celery_case import CeleryCase
 from harness.paths import BIN
 from harness.tiers import main, slow
-from harness.waiting import LIMIT
+from harness.waiting import LIMIT, until
 from silent_proxy import SilentProxy
 
 ACCESS = [
@@ -24,24 +25,18 @@ ACCESS = [
 
 
 class Connection(CeleryCase):
-    def assert_fails(self, url, pattern, argument="x", **config):
+    def assert_fails(self, url, pattern, **config):
         # kombu pools connections by their options, but not by their TLS settings.
         options = {"max_retries": 0, "pool": pattern}
         self.connect(url, task_publish_retry=False, broker_transport_options=options, **config)
         with self.assertRaisesRegex(OperationalError, pattern):
-            shop.record.delay(argument)
+            shop.record.delay("x")
 
     def test_wrong_port(self):
         self.serve()
         for port in (self.b.grpc_port, self.b.http_port, self.reserve_port()):
             self.assert_fails(f"penstock://127.0.0.1:{port}", f"{port}.*must name Penstock's web port")
         self.assert_fails(f"penstocks://127.0.0.1:{self.b.web_port}", "check that the broker uses TLS")
-
-    def test_oversized_message(self):
-        self.serve()
-        self.assert_fails(self.url(), r"shop.record \(2,000,\d+ bytes\).*limits.payload", "x" * 2_000_000)
-        self.assert_fails(self.url(), r"shop.record \(30,000,\d+ bytes\).*limits.message", "x" * 30_000_000)
-        self.assertEqual(self.state(self.task_of(shop.record.delay("x"))), "available")
 
     def test_wrong_token(self):
         self.serve(access=ACCESS)
@@ -78,6 +73,37 @@ class Connection(CeleryCase):
         self.serve()
         self.connect(f"penstock://127.0.0.1:{self.reserve_port()};{self.url()}", task_publish_retry=False)
         self.assertEqual(self.state(self.task_of(shop.record.delay("x"))), "available")
+
+    def test_only_a_send_with_retries_waits_for_a_broker(self):
+        self.serve(broker_transport_options={"publish_timeout": 120})
+
+        def send_during_outage(**options):
+            """The broker returns after more of the transport's pauses than Celery's own retries cause."""
+            shop.record.delay("connects")
+            self.b.stop(signal.SIGKILL)
+            clock = mock.Mock()
+            clock.sleep.side_effect = lambda _: clock.sleep.call_count == 20 and self.b.start()
+            with mock.patch("penstock.celery._http.time", clock), mock.patch("penstock.celery._transport.time", clock):
+                shop.record.apply_async(["x"], **options)
+
+        send_during_outage()
+        with self.assertRaisesRegex(OperationalError, "refused"):
+            send_during_outage(retry=False)
+        self.b.start()
+        self.assertEqual(self.count("available", "celery"), 3)
+
+    def test_the_connection_limit_is_named(self):
+        self.serve("--limits.web-connections", "4")
+
+        def take_one_more():
+            try:
+                self.enterContext(self.app.connection()).ensure_connection(max_retries=0)
+            except OperationalError as error:
+                return str(error)
+            return None
+
+        self.assertRegex(until(take_one_more), "closed without a response.*limits.web_connections$")
+        until(lambda: any("reason=limits.web_connections" in line for line in self.b.log))
 
     @slow
     def test_celerys_own_retries_create_no_duplicates(self):

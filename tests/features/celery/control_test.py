@@ -7,14 +7,14 @@ import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
-from unittest import mock
+from unittest import mock, skipIf
 
 from celery.exceptions import ChordError, TaskRevokedError
 from kombu.exceptions import EncodeError
 from penstock.celery import BrokerError
 
 import shop
-from celery import chord, group
+from celery import VERSION, chord, group
 from celery_case import SHORT_LEASE, CeleryCase
 from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
@@ -27,64 +27,15 @@ class Control(CeleryCase):
     def assert_no_leaked_queue(self):
         self.assertEqual([queue["name"] for queue in self.call("ListQueues")["queues"]], ["celery"])
 
-    def fail_chord(self, body):
-        try:
-            raise ChordError("cannot send the body")
-        except ChordError as error:
-            self.app.backend.chord_error_from_stack(body, error)
-
-    def test_a_failed_chord_revokes_its_group_only_if_that_was_sent(self):
+    @skipIf(VERSION < (5, 6), "older versions neither fail nor revoke the members of the body")
+    def test_a_failed_chord_does_not_warn_about_its_unsent_body(self):
         self.serve()
-        self.worker("solo")
-        inspect = self.app.control.inspect(limit=1, timeout=LIMIT)
+        worker = self.worker("solo")
         result = chord([shop.add.si(1, 1), shop.require.si("tea")], group(shop.add.si(1, 2), shop.add.si(2, 2)))()
-        until(result.ready)
-        self.assertEqual(inspect.revoked(), {"w1@test": []})
-        self.assertEqual([member.state for member in result.results], ["FAILURE", "FAILURE"])
-
-        body = group(shop.record.si("sent"), shop.record.si("unsent"))
-        body.freeze()
-        sent = body.tasks[0].apply_async(countdown=3_600)
-        self.fail_chord(body)
-        self.ends(self.task_of(sent), "cancelled")
-
-    def test_a_failed_chord_revokes_a_chain_whose_first_task_was_sent(self):
-        self.serve()
-        body = group(shop.record.si("sent") | shop.record.si("unsent"), shop.record.si("unsent"))
-        last = body.freeze().results[0]
-        shop.record.apply_async(["sent"], task_id=last.parent.id)
-        with self.assertLogs("penstock.celery") as logs:
-            self.fail_chord(body)
-        self.assertRegex(logs.output[0], f"revocation is not stored.*{last.id}")
-
-    def test_an_errback_of_a_failed_chord_can_revoke_other_tasks(self):
-        self.serve()
-        self.worker("solo")
-        body = group(shop.record.si("unsent"), shop.record.si("unsent"))
-        body.options["link_error"] = [shop.revoke_group.s(["other"])]
-        with self.assertLogs("penstock.celery"):
-            self.fail_chord(body)
-        self.assertEqual(self.app.control.inspect(limit=1, timeout=LIMIT).revoked(), {"w1@test": ["other"]})
-
-    def test_a_failed_chord_revokes_a_group_that_may_be_in_an_unreadable_queue(self):
-        self.token = "admin"
-        access = [
-            {"who": ["admin"], "queues": ["*"], "rights": ["all"]},
-            {"who": ["shop"], "queues": ["celery*"], "rights": ["work", "submit", "read"]},
-            {"who": ["shop"], "queues": ["billing"], "rights": ["submit"]},
-        ]
-        self.serve(access=access)
-        self.worker("solo")
-        self.connect(self.url("shop"))
-        self.fail_chord(group(shop.record.si("unsent"), shop.record.si("unsent")))
-
-        body = group(shop.record.si("sent").set(queue="billing"), shop.record.si("unsent"))
-        members = body.freeze().results
-        body.tasks[0].apply_async()
-        with self.assertLogs("penstock.celery"):
-            self.fail_chord(body)
-        revoked = self.app.control.inspect(limit=1, timeout=LIMIT).revoked()["w1@test"]
-        self.assertCountEqual(revoked, [member.id for member in members])
+        inspect = self.app.control.inspect(limit=1, timeout=LIMIT)
+        # A solo worker answers only after the task that has sent the revocation.
+        until(lambda: set(inspect.revoked()["w1@test"]) == {member.id for member in result.results})
+        self.assertNotIn("revocation is not stored", worker.log())
 
     def check_inspect_and_revoke(self, pool):
         self.serve()
@@ -129,7 +80,7 @@ class Control(CeleryCase):
 
     @slow
     def test_revoking_a_prefetched_task_and_a_future_retry(self):
-        self.serve()
+        self.serve(imports=["keep_prefetched"])
         running, prefetched = shop.hold_then_retry.delay("running"), shop.record.delay("prefetched")
         self.await_log(self.worker("threads"), f"{prefetched.id}] received")
         self.await_runs("running")
@@ -154,6 +105,12 @@ class Control(CeleryCase):
         result.revoke()
         tasks = self.call("ListTasks", filter={"queue": "celery"})["tasks"]
         self.assertEqual([task["spec"]["tags"] for task in tasks], [["order-1", "revoked"]] * 4)
+
+    def test_a_revocation_is_stored_with_any_serializer(self):
+        self.serve(task_serializer="pickle")
+        result = shop.record.apply_async(["x"], countdown=86_400)
+        result.revoke()
+        self.assertIn("revoked", self.get(self.task_of(result))["spec"]["tags"])
 
     def test_a_revocation_spares_other_applications(self):
         self.serve()

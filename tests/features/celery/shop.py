@@ -13,7 +13,7 @@ from celery.worker.request import Request
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
-from celery import Celery, current_app, shared_task, signals
+from celery import Celery, shared_task, signals
 
 
 def create_app(config):
@@ -68,12 +68,6 @@ def record_late(name):
 def require(name):
     if not Path(name).exists():
         raise LookupError(f"{name} is out of stock")
-
-
-@shared_task
-def revoke_group(request, error, traceback, task_ids):
-    """An errback that Celery calls inline."""
-    current_app.GroupResult("others", [current_app.AsyncResult(task_id) for task_id in task_ids]).revoke()
 
 
 @shared_task(bind=True)

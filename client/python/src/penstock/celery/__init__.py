@@ -1,9 +1,9 @@
 """Runs a Celery application on Penstock. Importing this module registers the broker URLs penstock:// and penstocks://."""
 
-try:
-    from kombu.transport import TRANSPORT_ALIASES
-except ModuleNotFoundError as error:
-    raise ModuleNotFoundError("penstock.celery requires Celery; install penstock-queue[celery]") from error
+from penstock.celery import _versions  # noqa: F401 (checks the versions before anything uses them)
+
+# isort: split
+from kombu.transport import TRANSPORT_ALIASES
 
 from penstock.celery import _worker
 from penstock.celery._http import BrokerError, BrokerUnavailable

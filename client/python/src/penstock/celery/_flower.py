@@ -6,19 +6,19 @@ import asyncio
 import sys
 from typing import Any
 
-from penstock.celery._transport import Transport
+import click
 
 
-def install() -> None:
-    # The celery command imports its plug-ins before the application.
-    handler: Any = getattr(sys.modules.get("flower.views"), "BaseHandler", None)
-    if (original := getattr(handler, "get_broker", None)) is None:
+def attach(transport_class: type) -> None:
+    """Acts only in `celery flower` for an application on Penstock. Flower has no extension point for brokers."""
+    if (brokers := sys.modules.get("flower.utils.broker")) is None:
         return
-
-    def get_broker(view: Any) -> Any:
-        return _Broker(view.capp) if view.application.transport == Transport.driver_type else original(view)
-
-    handler.get_broker = get_broker
+    context = click.get_current_context(silent=True)
+    if context is None or context.command.name != "flower":
+        return
+    app = context.obj.app
+    if issubclass(app.connection().get_transport_cls(), transport_class):
+        brokers.Broker.__new__ = staticmethod(lambda *_, **__: _Broker(app))
 
 
 class _Broker:

@@ -27,6 +27,11 @@ from penstock.errors import Cancelled, DeadlineExceeded
 
 _WRONG_PORT = f"the broker URL must name Penstock's web port (web.address, by default {DEFAULT_PORT})"
 _TOKEN_ADVICE = "set the token in the broker URL (penstock://:TOKEN@HOST:PORT), PENSTOCK_TOKEN or PENSTOCK_TOKEN_FILE"
+_AT_LIMIT = (
+    "a new connection was closed without a response; "
+    'if the broker logs "connections rejected", raise the limit that it names, such as limits.web_connections'
+)
+_CLOSED = (ConnectionResetError, BrokenPipeError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 # Firewalls drop idle connections without telling either side.
 _IDLE_SECONDS = 60
 
@@ -49,11 +54,16 @@ class BrokerError(OperationalError):
 class BrokerUnavailable(BrokerError):
     """No broker could serve the call. Celery treats this as a connection error, and retries."""
 
+    # The monotonic time until which the call would have retried without Http.fails_fast.
+    retry_until = 0.0
+
 
 class Http:
     """One persistent connection, which moves to the next broker after a failure. For one thread at a time."""
 
     def __init__(self, settings: Settings) -> None:
+        # Whether a call stops retrying when no broker answers.
+        self.fails_fast = False
         self._socket: socket.socket | None = None
         self._settings = settings
         self._token = Token(settings.token, settings.token_file)
@@ -62,6 +72,7 @@ class Http:
         self._index = 0
         self._pid = 0
         self._last_use = 0.0
+        self._is_new = True
         self._interrupted = False
 
     def close(self) -> None:
@@ -88,6 +99,7 @@ class Http:
         is_json = isinstance(request, dict)
         body = json.dumps(request).encode() if is_json else request.SerializeToString()
         deadline = monotonic() + retry_for
+        unanswered = 0
         for failures in itertools.count(1):
             try:
                 if self._settings not in _protocol_checked:
@@ -95,6 +107,12 @@ class Http:
                 response = self._call_once(method, "application/json" if is_json else "application/proto", body, wait)
                 break
             except BrokerError as error:
+                unanswered = 0 if error.code else unanswered + 1
+                # The first failure may only mean that the connection was stale.
+                is_down = unanswered > len(self._settings.addresses)
+                if self.fails_fast and is_down and isinstance(error, BrokerUnavailable):
+                    error.retry_until = deadline
+                    raise
                 delay = error.retry_after or pause(failures, longest=1)
                 if not (isinstance(error, BrokerUnavailable) or error.retry_after) or monotonic() + delay >= deadline:
                     raise
@@ -149,7 +167,7 @@ class Http:
             raise
         if response.will_close:
             self.close()
-        self._last_use = monotonic()
+        self._last_use, self._is_new = monotonic(), False
         return response.body
 
     def _exchange(self, method: str, content_type: str, body: bytes, wait: float) -> Response:
@@ -175,6 +193,7 @@ class Http:
                 return self._socket
             self.close()
         self._index, self._pid = _preferred.get(self._settings, 0), os.getpid()
+        self._is_new = True
         host, port = self._settings.addresses[self._index]
         self._socket = socket.create_connection((host, port), self._settings.call_timeout)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -195,13 +214,19 @@ class Http:
     def _describe(self, error: Exception) -> str:
         if isinstance(error, ssl.SSLCertVerificationError):
             return f"{error}; set the broker's CA in broker_use_ssl or PENSTOCK_TLS_CA"
+        was_closed = self._is_new and isinstance(error, _CLOSED)
+        has_answered = self._settings in _protocol_checked
+        if was_closed and has_answered:
+            return _AT_LIMIT
         if isinstance(error, ssl.SSLError):
-            return f"TLS failed: {error}; check that the broker uses TLS, and whether it requires a client certificate"
-        if self._last_use:
+            advice = "check that the broker uses TLS, and whether it requires a client certificate"
+            return f"{_AT_LIMIT}. Otherwise, {advice}" if was_closed else f"TLS failed: {error}; {advice}"
+        if has_answered:
             return f"the connection failed: {error}"
-        if isinstance(error, ConnectionResetError | http.client.HTTPException):
+        if was_closed or isinstance(error, http.client.HTTPException):
             advice = "it may require a client certificate" if self._settings.tls else "use penstocks:// if it has TLS"
-            return f"no HTTP response; check that the broker is running; {_WRONG_PORT}, not its gRPC port; {advice}"
+            problem = f"{_AT_LIMIT}. Otherwise," if was_closed else "no HTTP response;"
+            return f"{problem} {_WRONG_PORT}, not its gRPC port; {advice}"
         return f"{error}; check that the broker is running; {_WRONG_PORT}"
 
     def _error_of(self, response: Response) -> BrokerError:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from celery import states
+from celery.backends.rpc import RPCBackend
 from celery.result import ResultSet
 
 from penstock._clock import monotonic
@@ -19,6 +20,7 @@ from penstock.celery._cancellation import awaits_notice
 from penstock.celery._envelope import tag_of
 from penstock.celery._http import BrokerError, BrokerUnavailable, Http
 from penstock.celery._lookup import find_tasks
+from penstock.celery._routing import apps_of
 from penstock.celery._settings import Settings
 from penstock.celery._threads import warn_once
 
@@ -26,11 +28,20 @@ _CHECK_INTERVAL = 1
 _COMPLETED, _DEAD, _CANCELLED = "TASK_STATE_COMPLETED", "TASK_STATE_DEAD", "TASK_STATE_CANCELLED"
 
 
-def extend_wait(original: Callable[..., Any]) -> Callable[..., Any]:
+def watch(settings: Settings) -> None:
+    """Extends this thread's rpc:// backends of the applications that use these brokers."""
+    for app in apps_of(settings):
+        backend: Any = app._backend
+        if isinstance(app._backend, RPCBackend) and "get_task_meta" not in vars(backend):
+            backend._wait_for_pending = _extend_wait(backend, backend._wait_for_pending)
+            backend.get_task_meta = _extend_poll(backend, backend.get_task_meta)
+
+
+def _extend_wait(backend: Any, original: Callable[..., Any]) -> Callable[..., Any]:
     """Wraps RPCBackend._wait_for_pending, which serves `get` and `join`."""
 
     @functools.wraps(original)
-    def wait(backend: Any, result: Any, timeout: Any = None, on_interval: Any = None, **options: Any) -> Any:
+    def wait(result: Any, timeout: Any = None, on_interval: Any = None, **options: Any) -> Any:
         next_check = monotonic() + _CHECK_INTERVAL
 
         def check() -> None:
@@ -44,17 +55,17 @@ def extend_wait(original: Callable[..., Any]) -> Callable[..., Any]:
                     raise error
                 next_check = monotonic() + _CHECK_INTERVAL
 
-        return original(backend, result, timeout=timeout, on_interval=check, **options)
+        return original(result, timeout=timeout, on_interval=check, **options)
 
     return wait
 
 
-def extend_poll(original: Callable[..., Any]) -> Callable[..., Any]:
+def _extend_poll(backend: Any, original: Callable[..., Any]) -> Callable[..., Any]:
     """Wraps RPCBackend.get_task_meta, which serves `ready` and `state`."""
 
     @functools.wraps(original)
-    def get_task_meta(backend: Any, task_id: str, *args: Any, **options: Any) -> Any:
-        meta = original(backend, task_id, *args, **options)
+    def get_task_meta(task_id: str, *args: Any, **options: Any) -> Any:
+        meta = original(task_id, *args, **options)
         if meta["status"] not in states.READY_STATES and (error := _loss_of(backend, [task_id])) is not None:
             raise error
         return meta

@@ -6,38 +6,37 @@ A waiting task is tagged and made due. A worker then discards it in Celery's usu
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
 from typing import Any
 
+from kombu.exceptions import DecodeError
+from kombu.serialization import loads
 from kombu.utils.functional import maybe_list
 
-from penstock.celery._envelope import REVOKED_TAG, tag_of
+from penstock.celery._envelope import REVOKED_TAG, Envelope, tag_of
 from penstock.celery._http import BrokerError, Http
 from penstock.celery._lookup import find_tasks
+from penstock.celery._role import is_in_worker
 from penstock.celery._settings import Settings
-from penstock.celery._threads import log
+from penstock.celery._threads import log, warn_once
 
 _WAITING = ("TASK_STATE_SCHEDULED", "TASK_STATE_AVAILABLE", "TASK_STATE_RETRYABLE")
 
 
-def extend_broadcast(original: Callable[..., Any]) -> Callable[..., Any]:
-    """Wraps Control.broadcast. The sender stores the revocation, because no worker may be running."""
-
-    @functools.wraps(original)
-    def broadcast(control: Any, command: str, arguments: Any = None, *args: Any, **options: Any) -> Any:
-        replies = original(control, command, arguments, *args, **options)
-        if command not in ("revoke", "terminate", "revoke_by_stamped_headers"):
-            return replies
-        with control.app.connection_or_acquire(options.get("connection")) as connection:
-            if connection.transport.driver_type != "penstock":
-                return replies
-            if command == "revoke_by_stamped_headers":
-                _warn("the broker finds tasks only by their IDs")
-            else:
-                store(connection.transport, list(maybe_list((arguments or {}).get("task_id") or [])))
-        return replies
-
-    return broadcast
+def on_command(transport: Any, exchange: str, message: Envelope) -> None:
+    """Follows the publication of a control message. The sender stores a revocation, as no worker may be running."""
+    if exchange.startswith("reply."):
+        return
+    try:
+        # This process has just serialized the message, so any format is safe.
+        command = loads(message.body, message.content_type, message.content_encoding, force=True)
+    except DecodeError as error:
+        warn_once(f"Revocations are not stored, because the sender cannot read its own commands: {error}")
+        return
+    method = command.get("method") if isinstance(command, dict) else None
+    if method == "revoke_by_stamped_headers":
+        _warn("the broker finds tasks only by their IDs")
+    elif method in ("revoke", "terminate"):
+        store(transport, list(maybe_list((command.get("arguments") or {}).get("task_id") or [])))
 
 
 def store(transport: Any, celery_ids: list[str]) -> None:
@@ -60,7 +59,8 @@ def _tag_tasks(http: Http, settings: Settings, tag: str) -> str | None:
     call = functools.partial(http.call, retry_for=settings.publish_timeout)
     tasks = find_tasks(http, settings, tag, settings.publish_timeout)
     if not tasks:
-        return "no queue that this caller may read has"
+        # When a chord fails, the worker revokes its body, which was never sent.
+        return None if is_in_worker() else "no queue that this caller may read has"
     is_taken = any(task["state"] == "TASK_STATE_RUNNING" for task in tasks)
     for task in tasks:
         if task["state"] not in _WAITING or task["spec"].get("tags", [])[:1] != [tag]:

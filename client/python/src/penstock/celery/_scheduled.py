@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import functools
 import itertools
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
+from celery.worker.control import Panel
 from kombu.utils.functional import maybe_list
 
 from penstock._clock import monotonic
@@ -25,49 +25,37 @@ _MAX_ARGUMENT_BYTES = 2_048
 _TIMER_PRIORITY = 6
 
 
-def extend_command(original: Callable[..., list[Any]]) -> Callable[..., list[Any]]:
-    @functools.wraps(original)
-    def scheduled(state: Any, **options: Any) -> list[Any]:
-        entries = original(state, **options)
-        transport = getattr(state.consumer.connection, "transport", None)
-        if not isinstance(transport, Transport):
-            return entries
-        queues = _queues_of(state, transport)
-        deadline = monotonic() + _MAX_SECONDS
+def scheduled(state: Any, **options: Any) -> list[Any]:
+    entries: list[Any] = Panel.data["scheduled"](state, **options)
+    transport = state.consumer.connection.transport
+    queues = _queues_of(state, transport)
+    deadline = monotonic() + _MAX_SECONDS
+    with transport.http() as http:
+        for envelope in itertools.chain.from_iterable(_scheduled_in(http, queue) for queue in queues):
+            entries.append(_entry(envelope, state.hostname, bool(options.get("safe"))))
+            if len(entries) >= _MAX_TASKS or monotonic() > deadline:
+                log.warning("`inspect scheduled` stops at %d tasks; `penstock task list` shows all", len(entries))
+                break
+    return entries
+
+
+def query_task(state: Any, ids: Any, **options: Any) -> dict[str, Any]:
+    found: dict[str, Any] = Panel.data["query_task"](state, ids, **options)
+    transport = state.consumer.connection.transport
+    queues = _queues_of(state, transport)
+    try:
         with transport.http() as http:
-            for envelope in itertools.chain.from_iterable(_scheduled_in(http, queue) for queue in queues):
-                entries.append(_entry(envelope, state.hostname, bool(options.get("safe"))))
-                if len(entries) >= _MAX_TASKS or monotonic() > deadline:
-                    log.warning("`inspect scheduled` stops at %d tasks; `penstock task list` shows all", len(entries))
-                    break
-        return entries
-
-    return scheduled
-
-
-def extend_query(original: Callable[..., dict[str, Any]]) -> Callable[..., dict[str, Any]]:
-    @functools.wraps(original)
-    def query_task(state: Any, ids: Any, **options: Any) -> dict[str, Any]:
-        found = original(state, ids, **options)
-        transport = getattr(state.consumer.connection, "transport", None)
-        if not isinstance(transport, Transport):
-            return found
-        queues = _queues_of(state, transport)
-        try:
-            with transport.http() as http:
-                for name in set(maybe_list(ids)) - found.keys():
-                    scheduled = [
-                        task
-                        for task in find_tasks(http, transport.settings, tag_of(name))
-                        if task["state"] == "TASK_STATE_SCHEDULED" and task["spec"]["queue"] in queues
-                    ]
-                    for envelope in _envelopes_of(http, scheduled):
-                        found[name] = ("scheduled", _entry(envelope, state.hostname, safe=False)["request"])
-        except BrokerError as error:
-            log.warning("`inspect query_task` omits scheduled tasks: %s", error)
-        return found
-
-    return query_task
+            for name in set(maybe_list(ids)) - found.keys():
+                scheduled = [
+                    task
+                    for task in find_tasks(http, transport.settings, tag_of(name))
+                    if task["state"] == "TASK_STATE_SCHEDULED" and task["spec"]["queue"] in queues
+                ]
+                for envelope in _envelopes_of(http, scheduled):
+                    found[name] = ("scheduled", _entry(envelope, state.hostname, safe=False)["request"])
+    except BrokerError as error:
+        log.warning("`inspect query_task` omits scheduled tasks: %s", error)
+    return found
 
 
 def _queues_of(state: Any, transport: Transport) -> list[str]:

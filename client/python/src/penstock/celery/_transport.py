@@ -6,6 +6,8 @@ import contextlib
 import functools
 import itertools
 import os
+import sys
+import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -13,10 +15,13 @@ from typing import Any
 from celery.exceptions import ImproperlyConfigured
 from kombu.transport import base
 
+from penstock._backoff import pause
 from penstock._clock import monotonic
+from penstock.celery import _flower
 from penstock.celery._channel import Channel
 from penstock.celery._http import BrokerUnavailable, Http
 from penstock.celery._publisher import is_in_task
+from penstock.celery._role import is_in_worker
 from penstock.celery._routing import Routes
 from penstock.celery._settings import DEFAULT_PORT, TokenFunction, ignored_options, settings_of
 from penstock.celery._threads import Waker, warn_once
@@ -50,6 +55,7 @@ class Transport(base.Transport):
         self._actions: deque[Callable[[], None]] = deque()
         self._loop: Any = None
         self._pid = os.getpid()
+        _flower.attach(Transport)
 
     @functools.cached_property
     def routes(self) -> Routes:
@@ -64,19 +70,35 @@ class Transport(base.Transport):
         return {"hostname": "localhost", "port": DEFAULT_PORT}
 
     @contextlib.contextmanager
-    def http(self) -> Iterator[Http]:
+    def http(self, *, fails_fast: bool = False) -> Iterator[Http]:
         try:
             http = self._idle_connections.pop()
         except IndexError:
             http = Http(self.settings)
+        http.fails_fast = fails_fast
         try:
             yield http
         finally:
             self._idle_connections.append(http)
 
+    def http_for_send(self) -> contextlib.AbstractContextManager[Http]:
+        """kombu does not pass on the option `retry`. A send that no broker answers therefore fails at once.
+
+        If the option is set, kombu reconnects while it handles the error, and `establish_connection` does the waiting.
+        """
+        return self.http(fails_fast=not is_in_worker())
+
     def establish_connection(self) -> Any:
-        if not is_in_task():  # there, publishing waits for a broker
-            self._check_connection()
+        if is_in_task():  # there, publishing waits for a broker
+            return self
+        cause = sys.exception()
+        deadline = cause.retry_until if isinstance(cause, BrokerUnavailable) else 0
+        failures = 0
+        while problems := self._check_connection():
+            failures += 1
+            if monotonic() + (delay := pause(failures, longest=1)) >= deadline:
+                raise BrokerUnavailable("; ".join(problems))
+            time.sleep(delay)
         return self
 
     def close_connection(self, connection: Any) -> None:
@@ -117,18 +139,19 @@ class Transport(base.Transport):
         self._actions.append(action)
         self.waker.wake()
 
-    def _check_connection(self) -> None:
+    def _check_connection(self) -> list[str]:
+        """Returns the error of each broker, unless one answers."""
         problems = []
         with self.http() as http:
             for _ in self.settings.addresses:
                 try:
                     http.call("AccessService/GetCaller", {})
-                    return
+                    return []
                 except BrokerUnavailable as error:
                     if error.code:
-                        return  # a failover is in progress, which later calls wait for
+                        return []  # a failover is in progress, which later calls wait for
                     problems.append(str(error))
-        raise BrokerUnavailable("; ".join(problems))
+        return problems
 
     def _on_wake(self) -> None:
         self.waker.clear()

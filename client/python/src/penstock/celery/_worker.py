@@ -1,19 +1,17 @@
-"""Connects the transport to Celery's worker, its callers and Flower. Applications on other brokers are unaffected."""
+"""Connects the transport to Celery's worker, through signals and a bootstep that only workers on Penstock get."""
 
 from __future__ import annotations
 
 import atexit
 import functools
-from collections.abc import Callable
+from collections import ChainMap
 from typing import Any
 
-from celery import signals
-from celery.app.control import Control
-from celery.backends.rpc import RPCBackend
-from celery.worker.consumer import Gossip, Mingle
+from celery import bootsteps, signals
+from celery.worker.consumer import Control, Gossip, Mingle, Tasks
 from celery.worker.control import Panel
 
-from penstock.celery import _chords, _flower, _lost_results, _prefork, _request, _revocation, _scheduled
+from penstock.celery import _prefork, _request, _scheduled, _slots
 from penstock.celery._broadcast import event_senders
 from penstock.celery._keeper import keepers
 from penstock.celery._message import Message
@@ -23,41 +21,48 @@ from penstock.celery._transport import Transport
 
 def install() -> None:
     signals.worker_init.connect(_on_worker_init)
-    signals.task_received.connect(_on_task_received)
+    # A worker on another broker may also send to Penstock.
     signals.worker_shutdown.connect(_flush)
     signals.worker_process_shutdown.connect(_flush)
     atexit.register(park_threads)
     atexit.register(_flush)  # runs first
-    Gossip.compatible_transports.add(Transport.driver_type)
-    Mingle.compatible_transports.add(Transport.driver_type)
-    Panel.data["scheduled"] = _scheduled.extend_command(Panel.data["scheduled"])
-    Panel.data["query_task"] = _scheduled.extend_query(Panel.data["query_task"])
-    for command in ("revoke", "terminate"):
-        Panel.data[command] = _extend_revoke(Panel.data[command])
-    Control.broadcast = _revocation.extend_broadcast(Control.broadcast)  # type: ignore[method-assign]
-    backend: Any = RPCBackend
-    backend._wait_for_pending = _lost_results.extend_wait(backend._wait_for_pending)
-    backend.get_task_meta = _lost_results.extend_poll(backend.get_task_meta)
-    _chords.install()
-    _prefork.install()
-    _flower.install()
-
-
-def _extend_revoke(original: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(original)
-    def revoke(*args: Any, **options: Any) -> Any:
-        reply = original(*args, **options)
-        _request.discard_revoked()
-        return reply
-
-    return revoke
 
 
 def _on_worker_init(sender: Any, **_: Any) -> None:
-    transport = sender.app.connection_for_read().transport
-    if isinstance(transport, Transport):
-        keeper = keepers.get(transport.settings)
-        keeper.worker_name, keeper.is_worker = sender.hostname, True
+    if issubclass(sender.app.connection_for_read().get_transport_cls(), Transport):
+        Gossip.compatible_transports.add(Transport.driver_type)
+        Mingle.compatible_transports.add(Transport.driver_type)
+        sender.app.steps["consumer"].add(Penstock)
+
+
+class Penstock(bootsteps.StartStopStep):
+    requires = (Control, Tasks)
+
+    def include_if(self, parent: Any) -> bool:
+        return isinstance(parent.conninfo.transport, Transport)  # the application may have changed its broker
+
+    def create(self, parent: Any) -> None:
+        keeper = keepers.get(parent.conninfo.transport.settings)
+        keeper.worker_name, keeper.is_worker = parent.hostname, True
+        signals.task_received.connect(_on_task_received, sender=parent)
+        commands = {
+            "scheduled": _scheduled.scheduled,
+            "query_task": _scheduled.query_task,
+            "revoke": functools.partial(_revoke, "revoke"),
+            "terminate": functools.partial(_revoke, "terminate"),
+        }
+        parent.blueprint[Control.name].box.node.handlers = ChainMap(commands, Panel.data)
+        _slots.prepare(parent)
+
+    def start(self, parent: Any) -> None:
+        _slots.attach(parent)
+        _prefork.attach(parent)
+
+
+def _revoke(command: str, state: Any, **arguments: Any) -> Any:
+    reply = Panel.data[command](state, **arguments)
+    _request.discard_revoked()
+    return reply
 
 
 def _on_task_received(sender: Any, request: Any, **_: Any) -> None:
