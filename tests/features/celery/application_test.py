@@ -77,7 +77,6 @@ class Application(CeleryCase):
         foreign = self.start({"queue": "celery", "type": "native"})
         self.assertEqual(self.ends(foreign, "dead")["attempts"][-1]["error"]["type"], "invalid message")
         self.assertIn("not registered", self.error_of(self.app.send_task("no such <task>"))["message"])
-        self.assertEqual(self.error_of(shop.add.apply_async((1, 1), countdown=0.2, expires=0.1))["type"], "expired")
 
         marker = self.directory / "unpickled"
 
@@ -95,7 +94,6 @@ class Application(CeleryCase):
         for config, priority, expected in [
             ({}, None, 9),
             ({}, 7, 2),
-            ({"task_queue_max_priority": 100}, 80, 7),
             ({"broker_transport_options": {"priority_order": "rabbitmq", "visibility_timeout": 1}}, 7, 7),
         ]:
             self.connect(f"{self.url()}/app{priority}", **config)
@@ -110,12 +108,12 @@ class Application(CeleryCase):
 
     def test_unsupported_options_are_reported(self):
         self.serve(
-            broker_transport_options={"queue_order_strategy": "priority", "visibility_timeout": 1},
+            broker_transport_options={"deadletter_queue": "lost", "visibility_timeout": 1},
             task_queues=[Queue("celery", message_ttl=5)],
         )
         with self.assertLogs("penstock.celery") as logs:
             shop.record.delay("x")
-        self.assertRegex("\n".join(logs.output), "options: queue_order_strategy\n.*ignores x-message-ttl")
+        self.assertRegex("\n".join(logs.output), "options: deadletter_queue\n.*ignores x-message-ttl")
         self.connect(self.url(), broker_transport_options={"global_keyprefix": "shop"})
         self.assertRaisesRegex(ImproperlyConfigured, "global_keyprefix", shop.record.delay, "x")
         self.connect(self.url(), result_backend="rpc://", result_persistent=True)

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
+import json
 import time
 import weakref
 from collections import OrderedDict, deque
+from typing import Any
 
 from penstock._clock import monotonic
+from penstock.celery._enqueue import exceeds
 from penstock.celery._envelope import Envelope, unpack
-from penstock.celery._http import BrokerUnavailable, Http
+from penstock.celery._http import BrokerError, BrokerUnavailable, Http
 from penstock.celery._routing import topic_matches
 from penstock.celery._settings import Settings
 from penstock.celery._threads import NativeLock, PerProcess, Retries, Waker, log, start_thread
@@ -21,15 +25,50 @@ _BATCH = 500
 _BATCH_BYTES = 256 << 10
 _EVENT_LINGER = 0.02
 _EVENT_RETENTION = 60
+# How much an oversized event keeps of the start and of the end of a long text.
+_EVENT_TEXT_END = 1_000
 
 
-def encode(key: str, envelope: Envelope) -> dict[str, str]:
+def _encode(key: str, envelope: Envelope) -> dict[str, str]:
     return {"key": key, "data": base64.b64encode(envelope.pack()).decode()}
 
 
-def publish(http: Http, channel: str, messages: list[dict[str, str]], retention: int, retry_for: float = 0) -> None:
+def _publish(http: Http, channel: str, messages: list[dict[str, str]], retention: int, retry_for: float = 0) -> None:
     request = {"channel": channel, "messages": messages, "retention": f"{retention}s"}
     http.call("BroadcastService/PublishBroadcast", request, retry_for=retry_for)
+
+
+def send(http: Http, channel: str, key: str, envelope: Envelope, retention: int, retry_for: float) -> None:
+    """A reply to a control command that is too large becomes an error reply, so that the worker does not seem down."""
+    try:
+        _publish(http, channel, [_encode(key, envelope)], retention, retry_for)
+    except BrokerError as error:
+        if not _is_too_large(error):
+            raise
+        problem = (
+            f"a message of {len(envelope.body):,} bytes is too large for the broadcast channel {channel}, "
+            "which takes up to half of the broker's limits.message"
+        )
+        replies = envelope.json_body() if "ticket" in envelope.headers else None
+        if not isinstance(replies, dict):
+            raise BrokerError(f"{problem}: {error}", error.code or "resource_exhausted") from error
+        log.warning("Cannot reply to a control command: %s", problem)
+        body = json.dumps({worker: {"error": problem} for worker in replies}).encode()
+        _publish(http, channel, [_encode(key, dataclasses.replace(envelope, body=body))], retention, retry_for)
+
+
+def _is_too_large(error: BrokerError) -> bool:
+    return exceeds(error, "limits.message") or (error.code == "invalid_argument" and "].data" in str(error))
+
+
+def _shorten(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _shorten(item) for name, item in value.items()}
+    if isinstance(value, list):
+        return [_shorten(item) for item in value]
+    if isinstance(value, str) and len(value) > 3 * _EVENT_TEXT_END:
+        return f"{value[:_EVENT_TEXT_END]} ... {value[-_EVENT_TEXT_END:]}"
+    return value
 
 
 class Subscription:
@@ -130,11 +169,12 @@ class EventSender:
         self._waker = Waker()
         self._waiting: deque[tuple[str, dict[str, str]]] = deque()
         self._next_warning = 0.0
+        self._batch_bytes = _BATCH_BYTES
         start_thread(self._run)
 
-    def send(self, channel: str, message: dict[str, str]) -> None:
+    def send(self, channel: str, key: str, envelope: Envelope) -> None:
         if len(self._waiting) < _BUFFERED_MESSAGES:
-            self._waiting.append((channel, message))
+            self._waiting.append((channel, _encode(key, envelope)))
             self._waker.wake()
         else:
             self._warn("too many are waiting for the broker")
@@ -155,10 +195,22 @@ class EventSender:
         for index in range(1, min(len(self._waiting), _BATCH)):
             other_channel, message = self._waiting[index]
             size += len(message["data"])
-            if other_channel != channel or size > _BATCH_BYTES:
+            if other_channel != channel or size > self._batch_bytes:
                 break
             batch.append(message)
         return channel, batch
+
+    def _shrink(self, channel: str, batch: list[dict[str, str]]) -> bool:
+        """Makes the next batch smaller than this one. False: that is not possible."""
+        if len(batch) > 1:
+            self._batch_bytes = sum(len(message["data"]) for message in batch) // 2
+            return True
+        envelope = unpack(base64.b64decode(batch[0]["data"]))
+        if (shortened := _shorten(events := envelope.json_body())) == events:
+            return False
+        envelope.body = json.dumps(shortened).encode()
+        self._waiting[0] = (channel, _encode(batch[0]["key"], envelope))
+        return True
 
     def _run(self) -> None:
         http, retries = Http(self._settings), Retries("publish events")
@@ -169,12 +221,14 @@ class EventSender:
                 time.sleep(_EVENT_LINGER)
             channel, batch = self._next_batch()
             try:
-                publish(http, channel, batch, _EVENT_RETENTION)
+                _publish(http, channel, batch, _EVENT_RETENTION)
                 retries.succeeded()
             except BrokerUnavailable as error:
                 time.sleep(retries.failed(error))
                 continue
             except Exception as error:
+                if isinstance(error, BrokerError) and _is_too_large(error) and self._shrink(channel, batch):
+                    continue
                 self._warn(error)
             for _ in batch:
                 self._waiting.popleft()

@@ -12,15 +12,18 @@ from typing import Any
 
 from penstock._proto import task_pb2
 from penstock._proto import task_service_pb2 as pb
-from penstock.celery._envelope import Envelope, from_spec
+from penstock.celery._chords import COUNTED_NOTE, RERUN_HEADER
+from penstock.celery._envelope import Envelope, from_spec, is_in_file, unpack
+from penstock.celery._files import download
 from penstock.celery._http import BrokerError, Http
-from penstock.celery._lease import REVOKED_REASON
+from penstock.celery._lease import EXPIRED_REASON, REVOKED_REASON
 from penstock.celery._settings import Settings
 from penstock.celery._threads import Retries, Waker, log, start_thread, warn_once
 
 NOTICE_TYPE = "celery.cancellation"
 _LOOKBACK_SECONDS = 7 * 86_400
 _FIRST_PAGE, _PAGE = 10, 1_000
+_CELERYS_OWN_REASONS = (REVOKED_REASON, EXPIRED_REASON)
 
 
 class Watcher:
@@ -70,7 +73,7 @@ class Watcher:
 
 
 def _needs_notice(task: task_pb2.Task) -> bool:
-    return bool(task.spec.tags) and task.cancel_reason != REVOKED_REASON
+    return bool(task.spec.tags) and task.cancel_reason not in _CELERYS_OWN_REASONS
 
 
 def _notice_of(task: task_pb2.Task) -> task_pb2.TaskSpec:
@@ -82,21 +85,27 @@ def _notice_of(task: task_pb2.Task) -> task_pb2.TaskSpec:
 
 def awaits_notice(http: Http, task: dict[str, Any]) -> bool:
     """Whether a worker has yet to tell Celery about this cancelled task."""
-    if task.get("cancelReason") == REVOKED_REASON:
+    if task.get("cancelReason") in _CELERYS_OWN_REASONS:
         return False
     selection = {"queue": task["spec"]["queue"], "uniqueKey": f"{NOTICE_TYPE}/{task['taskId']}"}
     notices = http.call("TaskService/SearchTasks", {"filter": selection}).get("tasks", [])
     return not any("endTime" in notice for notice in notices)
 
 
-def cancelled_message(http: Http, notice: task_pb2.TaskSpec) -> Envelope | None:
+def cancelled_message(http: Http, notice: task_pb2.TaskSpec, is_wanted: Callable[[], bool]) -> Envelope | None:
     """Returns None if Celery has seen the task end."""
+    if RERUN_HEADER in notice.headers:
+        return None
     request = pb.GetTaskRequest(task_id=notice.payload.decode(), include_payload=True)
     task = pb.GetTaskResponse.FromString(http.call("TaskService/GetTask", request)).task
     if task.state != task_pb2.TASK_STATE_CANCELLED or task.spec.queue != notice.queue or not task.spec.tags:
         raise ValueError(f"task {task.task_id} is not a cancelled Celery task of this queue")
     if any(run.outcome == task_pb2.ATTEMPT_OUTCOME_FAILED and run.end_time == task.end_time for run in task.attempts):
         return None
+    if RERUN_HEADER in task.spec.headers or any(COUNTED_NOTE in run.error.message for run in task.attempts):
+        return None  # it has ended before an operator ran it again, and a chord must not count it twice
+    if is_in_file(task.spec):
+        return unpack(download(http, task.task_id, task.spec.files[0], 0, is_wanted))
     if task.spec.payload:
         return from_spec(task.spec)
     warn_once(

@@ -1,84 +1,50 @@
-"""Avoids a false warning when a chord whose body is a group fails.
+"""Keeps a chord from counting one of its parts twice.
 
-Celery fails the body with the header's error and revokes it. Revoking an unknown task logs that the revocation is not
-stored, so a body that was not sent is not revoked.
+Celery counts every end of a part. After a second run, the chord would end early, or never.
 """
 
 from __future__ import annotations
 
-import functools
-from collections.abc import Callable
-from contextvars import ContextVar
-from fnmatch import fnmatchcase
+from collections.abc import Iterable, Mapping
 from typing import Any
 
-from celery.backends.base import Backend
-from celery.result import GroupResult, ResultSet
+from celery.exceptions import InvalidTaskError
+from kombu.utils.functional import maybe_list
 
-from penstock.celery._envelope import tag_of
-from penstock.celery._http import BrokerError, Http
-from penstock.celery._lookup import find_tasks
-
-_failing_body: ContextVar[Any] = ContextVar("failing_body", default=None)
+COUNTED_NOTE = "This task is part of a chord, which has counted its end. To run it again, send the whole chord again."
+RERUN_HEADER = "penstock-rerun-of"
 
 
-def install() -> None:
-    backend: Any = Backend
-    backend._handle_group_chord_error = _extend_error_handler(backend._handle_group_chord_error)
-    GroupResult.revoke = _extend_revoke(GroupResult.revoke)  # type: ignore[method-assign]
+class CountedChordPart(InvalidTaskError):
+    """Celery rejects an invalid message without telling the result backend."""
+
+    def __init__(self) -> None:
+        super().__init__(f"The task was not run. {COUNTED_NOTE}")
 
 
-def _extend_error_handler(original: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(original)
-    def handle(self: Any, group_callback: Any, *args: Any, **options: Any) -> Any:
-        token = _failing_body.set(group_callback)
-        try:
-            return original(self, group_callback, *args, **options)
-        finally:
-            _failing_body.reset(token)
-
-    return handle
+def counts_failure(request: Any, revoked: bool = False) -> bool:
+    """A failure also ends the rest of the task's chain, whose last task may be the part. A revocation does not."""
+    return is_part(request.message.payload, () if revoked else ("chain",))
 
 
-def _extend_revoke(original: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(original)
-    def revoke(result: Any, *args: Any, **options: Any) -> None:
-        body = _failing_body.get()
-        if body is None or result.id != body.id or _may_be_sent(result):
-            original(result, *args, **options)
-
-    return revoke
-
-
-def _may_be_sent(result: Any) -> bool:
-    with result.app.connection_or_acquire() as connection:
-        transport = connection.transport
-        if transport.driver_type != "penstock":
-            return True
-        settings = transport.settings
-        try:
-            with transport.http() as http:
-                if not _may_read(http, [settings.queue_name(queue) for queue in list(result.app.amqp.queues)]):
-                    return True
-                return any(find_tasks(http, settings, tag_of(task_id)) for task_id in _task_ids(result))
-        except BrokerError:
-            return True  # the revocation goes ahead, and reports the error if it persists
+def is_part(body: Any, successors: Iterable[str]) -> bool:
+    """Whether a chord counts the task with this decoded body, or a task in its fields that `successors` names."""
+    canvas = body[2] if isinstance(body, list | tuple) and len(body) == 3 else body  # protocol 2 or 1
+    if not isinstance(canvas, Mapping):
+        return False
+    pending = [signature for name in successors for signature in maybe_list(canvas.get(name)) or ()]
+    return bool(canvas.get("chord")) or _has_part(pending)
 
 
-def _may_read(http: Http, queues: list[str]) -> bool:
-    """A search omits the tasks of the queues that the caller may not read."""
-    rules = http.call("AccessService/GetCaller", {}).get("rules", [])
-    patterns = [pattern for rule in rules if "read" in rule["rights"] for pattern in rule["queues"]]
-    return all(any(fnmatchcase(queue, pattern) for pattern in patterns) for queue in queues)
-
-
-def _task_ids(root: Any) -> set[str]:
-    """Includes the earlier tasks of chains and chords, which are sent first."""
-    visited: dict[str, Any] = {}
-    pending = [root]
+def _has_part(pending: list[Any]) -> bool:
+    """Skips the headers of later chords, which have not begun to count."""
     while pending:
-        result = pending.pop()
-        if result is not None and result.id not in visited:
-            visited[result.id] = result
-            pending += [result.parent, *getattr(result, "results", ())]
-    return {task_id for task_id, result in visited.items() if not isinstance(result, ResultSet)}
+        if not isinstance(signature := pending.pop(), Mapping):
+            continue
+        options = signature.get("options") or {}
+        if options.get("chord"):
+            return True
+        pending += maybe_list(options.get("link")) or ()  # protocol 1 makes chains of links
+        if kind := signature.get("subtask_type"):
+            pending += maybe_list((signature.get("kwargs") or {}).get("body" if kind == "chord" else "tasks")) or ()
+    return False

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from kombu.utils.json import dumps, loads
@@ -21,6 +21,14 @@ _HEADER = "celery"
 # A task's headers are limited to 8 KiB. Larger metadata precedes the body in the payload.
 _HEADER_BYTES = 6 << 10
 _PACKED = "application/x-celery-message"
+_REFUSAL = "text/x-celery-refusal"
+# What the dashboard shows of metadata that does not fit in the header.
+_SUMMARY_FIELDS = ("task", "shadow", "id", "retries", "argsrepr", "kwargsrepr")
+_SUMMARY_CHARACTERS = 200
+# A message in a file requires these labels, so it waits for a worker whose library can download it.
+WORKER_LABELS = {"celery-files": "yes"}
+# A worker whose clock is behind must still see that a task has expired.
+_EXPIRY_MARGIN = timedelta(seconds=5)
 _RUN_TIMEOUT_SECONDS = 30 * 86_400
 # Celery does its own retries. Only an expired lease uses an attempt, even if the task was merely prefetched.
 _MAX_ATTEMPTS = 100
@@ -57,6 +65,12 @@ def new_id() -> str:
     return os.urandom(16).hex()
 
 
+def parse_time(text: object) -> datetime:
+    """A naive time is UTC, as in Celery."""
+    time = datetime.fromisoformat(str(text))
+    return time.replace(tzinfo=time.tzinfo or UTC)
+
+
 def tag_of(celery_id: object) -> str:
     return str(celery_id).encode()[:128].decode(errors="ignore")
 
@@ -67,15 +81,26 @@ def unpack(data: bytes) -> Envelope:
     return _parse(metadata.decode(), body)
 
 
-def is_withheld(spec: task_pb2.TaskSpec) -> bool:
-    """Whether this transport enqueued the task, and the broker has left out its content."""
-    has_our_limits = (spec.retry_policy.max_attempts, spec.run_timeout.seconds) == (_MAX_ATTEMPTS, _RUN_TIMEOUT_SECONDS)
-    return has_our_limits and not spec.payload and not spec.headers
+def is_in_file(spec: task_pb2.TaskSpec) -> bool:
+    return spec.content_type == _PACKED and bool(spec.files)
 
 
 def from_spec(spec: task_pb2.TaskSpec) -> Envelope:
-    """Raises ValueError if this transport did not enqueue the task."""
-    return unpack(spec.payload) if spec.content_type == _PACKED else _parse(spec.headers.get(_HEADER, ""), spec.payload)
+    """Raises ValueError if the task has no message. Of a message in a file, returns only what the task shows."""
+    if spec.content_type == _PACKED:
+        return _outline(spec) if spec.files else unpack(spec.payload)
+    if spec.content_type == _REFUSAL:
+        raise ValueError(spec.payload.decode(errors="replace"))
+    return _parse(spec.headers.get(_HEADER, ""), spec.payload)
+
+
+def _outline(spec: task_pb2.TaskSpec) -> Envelope:
+    eta = spec.run_time.ToDatetime(UTC).isoformat() if spec.HasField("run_time") else None
+    headers = {"task": spec.type, "id": next(iter(spec.tags), None), "eta": eta}
+    if _HEADER not in spec.headers:
+        return Envelope(b"", None, None, headers, {"delivery_info": {}})
+    shown = _parse(spec.headers[_HEADER], b"")
+    return Envelope(b"", None, None, headers | shown.headers, shown.properties)
 
 
 def _parse(metadata: str, body: bytes) -> Envelope:
@@ -87,12 +112,12 @@ def _parse(metadata: str, body: bytes) -> Envelope:
         raise ValueError(f"not a Celery message ({error!r}); send it with Celery, or use another queue") from error
 
 
-def to_spec(envelope: Envelope, queue: str, max_priority: int | None, settings: Settings) -> task_pb2.TaskSpec:
+def to_spec(envelope: Envelope, queue: str, priority: int, settings: Settings) -> task_pb2.TaskSpec:
     fields = envelope.task_fields()
     spec = task_pb2.TaskSpec(
         queue=settings.queue_name(queue),
         type=INVALID_IN_NAME.sub("_", str(fields.get("task") or "celery.message"))[:256],
-        priority=_priority(int(envelope.properties["priority"]), max_priority, settings.priority_order),
+        priority=priority,
     )
     spec.run_timeout.seconds = _RUN_TIMEOUT_SECONDS
     spec.retry_policy.max_attempts = _MAX_ATTEMPTS
@@ -103,11 +128,14 @@ def to_spec(envelope: Envelope, queue: str, max_priority: int | None, settings: 
     if settings.keep_input:
         spec.keep_input = True
     if fields.get("eta"):
-        spec.run_time.FromDatetime(datetime.fromisoformat(str(fields["eta"])))  # a naive time is UTC, as in Celery
+        due = parse_time(fields["eta"])
+        if fields.get("expires"):  # the callers of a task that will never run should not wait for its ETA
+            due = min(due - _EXPIRY_MARGIN, parse_time(fields["expires"])) + _EXPIRY_MARGIN
+        spec.run_time.FromDatetime(due)
     if (group := envelope.headers.get(settings.group_header)) is not None:
         spec.group = str(group)
     if len(metadata := envelope.metadata()) > _HEADER_BYTES:
-        spec.payload, spec.content_type = envelope.pack(), _PACKED
+        _pack_into(spec, envelope)
     else:
         spec.payload, spec.headers[_HEADER] = envelope.body, metadata
         readable_type = None if envelope.headers.get("compression") else envelope.content_type
@@ -115,8 +143,37 @@ def to_spec(envelope: Envelope, queue: str, max_priority: int | None, settings: 
     return spec
 
 
-def _priority(priority: int, max_priority: int | None, order: str | None) -> int:
-    if order == "redis" or (order is None and not max_priority):
-        return 9 - min(max(priority, 0), 9)
-    highest = max(max_priority or 0, 9)
-    return round(min(max(priority, 0), highest) * 9 / highest)
+def shrink_headers(spec: task_pb2.TaskSpec, envelope: Envelope) -> bool:
+    """Replaces the metadata in the header with a summary, or removes the summary. False: there is no header."""
+    if _HEADER not in spec.headers:
+        return False
+    if spec.content_type == _PACKED:
+        del spec.headers[_HEADER]
+    else:
+        _pack_into(spec, envelope)
+    return True
+
+
+def move_to_file(spec: task_pb2.TaskSpec, file: task_pb2.TaskFile) -> None:
+    """`file` has the packed message."""
+    spec.payload, spec.content_type = b"", _PACKED
+    spec.files.append(file)
+    spec.worker_labels.update(WORKER_LABELS)
+
+
+def refusal_spec(spec: task_pb2.TaskSpec, reason: str) -> task_pb2.TaskSpec:
+    """A task that a worker makes dead with the reason why `spec` was not enqueued."""
+    text = f"the message {' '.join(spec.tags)} was not sent: {reason}"
+    return task_pb2.TaskSpec(queue=spec.queue, type=spec.type, payload=text.encode(), content_type=_REFUSAL, priority=9)
+
+
+def _pack_into(spec: task_pb2.TaskSpec, envelope: Envelope) -> None:
+    headers = {name: _abbreviate(envelope.headers[name]) for name in _SUMMARY_FIELDS if name in envelope.headers}
+    properties = {name: envelope.properties.get(name) for name in ("delivery_info", "priority")}
+    spec.headers[_HEADER] = Envelope(b"", None, None, headers, properties).metadata()
+    spec.payload, spec.content_type = envelope.pack(), _PACKED
+
+
+def _abbreviate(value: object) -> object:
+    text = str(value)
+    return value if len(text) <= _SUMMARY_CHARACTERS else text[:_SUMMARY_CHARACTERS] + "..."

@@ -9,7 +9,8 @@ from typing import Any
 import kombu.message
 from celery.worker import state
 
-from penstock.celery._envelope import Envelope
+from penstock.celery._chords import RERUN_HEADER, CountedChordPart, is_part
+from penstock.celery._envelope import Envelope, parse_time
 from penstock.celery._lease import Lease
 
 
@@ -20,6 +21,7 @@ class Message(kombu.message.Message):
         # Requeues a broadcast message, which has no lease.
         self.put_back: Callable[[Envelope], None] | None = None
         self._decode_error: BaseException | None = None
+        self._decoded_body: Any = None
         properties = envelope.properties
         if lease is not None:
             properties["delivery_tag"] = lease.tag
@@ -35,7 +37,11 @@ class Message(kombu.message.Message):
 
     def decode(self) -> Any:
         try:
-            return super().decode()
+            body = self._decoded_body = super().decode()
+            if self.lease is not None and self._repeats_chord_part(self.lease, body):
+                self.body = ""  # Celery logs the body of an invalid message
+                raise CountedChordPart
+            return body
         except Exception as error:
             self._decode_error = error
             raise
@@ -54,13 +60,17 @@ class Message(kombu.message.Message):
         elif not accepted:
             lease.fail("rejected", "the task is not registered in the worker, or its message is invalid")
         elif str(fields.get("id")) in state.revoked:
-            lease.revoke(expired=_has_passed(fields.get("expires")))
+            if is_part(self._decoded_body, ()):
+                lease.mark_counted()
+            expires = fields.get("expires")
+            lease.revoke(expired=expires is not None and parse_time(expires) <= datetime.now(UTC))
         else:
             lease.complete()
 
-
-def _has_passed(time: str | None) -> bool:
-    if time is None:
-        return False
-    parsed = datetime.fromisoformat(str(time))
-    return parsed.replace(tzinfo=parsed.tzinfo or UTC) <= datetime.now(UTC)
+    def _repeats_chord_part(self, lease: Lease, body: Any) -> bool:
+        """Celery decodes a message before it checks for an expiry or a revocation, which would also be counted."""
+        is_rerun = RERUN_HEADER in lease.delivery.spec.headers
+        if not (lease.was_counted or (is_rerun and is_part(body, ("chain", "callbacks")))):
+            return False
+        channel: Any = self.channel
+        return bool(channel.prefetcher.keeper.is_worker)  # other consumers, such as `celery migrate`, run nothing
