@@ -2,14 +2,18 @@
 
 import os
 import signal
+from unittest import skipIf
 
 from celery.exceptions import WorkerLostError
 
 import shop
+from celery import VERSION
 from celery_case import SHORT_LEASE, CeleryCase
 from harness.tiers import main
 from harness.waiting import LIMIT, until
 from silent_proxy import SilentProxy
+
+cancels_tasks = skipIf(VERSION < (5, 5), "a cold shutdown only kills the pool, as if the worker were lost")
 
 
 class Pool:
@@ -196,9 +200,11 @@ class Prefork(Pool, CeleryCase):
     def test_a_warm_shutdown_completes_a_task_that_is_larger_than_the_pipe(self):
         self.check_shutdown_before_acceptance(padding=300_000)
 
+    @cancels_tasks
     def test_a_cold_shutdown_completes_a_task_that_is_larger_than_the_pipe(self):
         self.check_shutdown_before_acceptance(padding=300_000, cold=True)
 
+    @cancels_tasks
     def test_a_cold_shutdown_completes_a_task_whose_write_it_interrupts(self):
         worker = self.worker()
         result = shop.record.apply_async(["task"], headers={"quit_during_write": True})
@@ -219,6 +225,7 @@ class Prefork(Pool, CeleryCase):
         [prefetched] = results.values()
         self.ends(self.task_of(prefetched), "completed")
 
+    @cancels_tasks
     def test_a_cold_shutdown(self):
         worker = self.worker(concurrency=2)
         early, late = shop.hold.delay("early"), shop.hold_late.delay("late")
