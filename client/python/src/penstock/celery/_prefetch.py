@@ -202,7 +202,7 @@ class Prefetcher:
 
     def _return_surplus(self, slots: Slots, now: float) -> None:
         """Returns all tasks that have no slot, once one of them has waited too long."""
-        waiting = [lease for lease in list(self._pending.values()) if lease.can_withdraw]
+        waiting = [lease for lease in list(self._pending.values()) if lease.started_at is None]
         for lease in waiting:
             if lease.is_loading:
                 lease.waiting_since = now
@@ -214,10 +214,11 @@ class Prefetcher:
             self._next_review = min(self._next_review, deadline)
             return
         self._window = 0
-        for lease in reversed(surplus):  # a slot that becomes free meanwhile goes to the oldest
-            if self.keeper.withdraw(lease):
-                self._returning.append(lease)
-                slots.forget(lease)
+        for lease in reversed(surplus):
+            if not self.keeper.withdraw(lease):
+                break  # it would overtake the older ones
+            self._returning.append(lease)
+            slots.forget(lease)
 
     def _on_end(self, lease: Lease) -> None:
         self.unacknowledged.pop(lease.tag, None)
