@@ -2,13 +2,14 @@
 
 from datetime import datetime, timedelta
 from fractions import Fraction
+from unittest import skipIf
 
 from celery.exceptions import ImproperlyConfigured, TaskRevokedError
 from kombu import Queue
 from penstock.celery import BrokerError
 
 import shop
-from celery import chord
+from celery import VERSION, chord
 from celery_case import SHORT_LEASE, CeleryCase
 from harness.messages import decode
 from harness.tiers import main, slow
@@ -179,6 +180,7 @@ class Application(CeleryCase):
         self.assertEqual(self.runs(), ["acknowledged"])
 
     @slow
+    @skipIf(VERSION < (5, 5), "the gevent pool cannot terminate a task")
     def test_cancellation_in_a_full_gevent_pool(self):
         self.serve(**SHORT_LEASE)
         running, _ = shop.hold.delay("running"), shop.record.delay("next")

@@ -62,6 +62,7 @@ class Control(CeleryCase):
         self.check_inspect_and_revoke("prefork")
 
     @slow
+    @skipIf(VERSION < (5, 5), "the gevent pool cannot terminate a task")
     def test_inspect_and_revoke_with_gevent(self):
         self.check_inspect_and_revoke("gevent")
 

@@ -9,7 +9,10 @@ from celery.utils.dispatch import Signal
 import celery
 
 PACKAGES = ("celery", "kombu", "billiard", "flower")
-MODULES = "backends.rpc bin.celery concurrency.prefork apps.worker worker.consumer worker.control worker.strategy"
+MODULES = """
+app.amqp app.control app.trace apps.worker backends.redis backends.rpc beat bin.celery canvas concurrency.prefork
+concurrency.solo concurrency.thread events.dispatcher events.receiver worker.consumer worker.control worker.strategy
+"""
 
 
 def contents(value):

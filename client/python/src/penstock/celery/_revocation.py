@@ -28,7 +28,7 @@ def on_command(transport: Any, exchange: str, message: Envelope) -> None:
         return
     try:
         # This process has just serialized the message, so any format is safe.
-        command = loads(message.body, message.content_type, message.content_encoding, force=True)
+        command = loads(message.body, message.content_type or "", message.content_encoding or "", force=True)
     except DecodeError as error:
         warn_once(f"Revocations are not stored, because the sender cannot read its own commands: {error}")
         return
