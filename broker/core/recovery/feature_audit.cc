@@ -126,7 +126,7 @@ void AuditIndependentRecords(AuditReader& reader) {
   reader.Each(Family::kMeta, 'o', [&](std::string_view key, std::string_view value) {
     reader.Read<records::SignOutRecord>(key, value, "a sign-out");
   });
-  reader.Each(Family::kMeta, 'a', [&](std::string_view key, std::string_view value) {
+  reader.Each(Family::kMeta, 'm', [&](std::string_view key, std::string_view value) {
     reader.Read<records::BindingRecord>(key, value, "a binding");
   });
   reader.Each(Family::kMeta, 'z', [&](std::string_view key, std::string_view value) {

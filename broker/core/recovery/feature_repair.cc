@@ -79,7 +79,7 @@ absl::Status SaveSchedules(RecordCopier& copier, Time now, RebuildReport* report
 // format boundary and bindings.
 // Circuits ('i') are left out and so closed, because they refer to fencing tokens that may be issued again.
 absl::Status CopyUnchangedRecords(RecordCopier& copier) {
-  for (const char kind : {'l', 'b', 'w', 'u', 'g', 'o', 'r', 'h', 'z', 'f', 'a'}) {
+  for (const char kind : {'l', 'b', 'w', 'u', 'g', 'o', 'r', 'h', 'z', 'f', 'm'}) {
     RETURN_IF_ERROR(copier.EachOf(Family::kMeta, kind, [&](std::string_view key, std::string_view value) {
       copier.rebuilt().commit.Put(Family::kMeta, key, value);
       return absl::OkStatus();
