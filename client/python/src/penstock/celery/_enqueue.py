@@ -29,11 +29,19 @@ def exceeds(error: BrokerError, *limits: str) -> bool:
 def enqueue(
     http: Http, spec: task_pb2.TaskSpec, envelope: Envelope, request_id: str, timeout: float, is_in_task: bool
 ) -> None:
+    request, key = pb.EnqueueRequest(request_id=request_id, task=spec), spec.unique_key.key
     try:
-        if len(envelope.body) > _MAX_PAYLOAD or not _enqueue_inline(http, spec, envelope, request_id, timeout):
-            with uploaded(http, spec.queue, envelope.pack(), timeout) as file:
-                move_to_file(spec, file)
-                _enqueue_shrinking(http, spec, envelope, request_id, timeout)
+        for conflicts in range(_MAX_KEY_CONFLICTS + 2):
+            if not _send_inline_or_as_file(http, request, envelope, timeout).duplicate:
+                return
+            # Celery lets tasks share an ID. This key is free again at once, but stays in the index for revocations.
+            request.task.ClearField("unique_key")
+            if conflicts < _MAX_KEY_CONFLICTS:
+                request.task.unique_key.key = key + SHARED_ID_SUFFIX
+                request.task.unique_key.window.FromMilliseconds(1)
+            else:
+                log.warning("Too many tasks were sent at once with the ID %s; a revocation may miss this one", key)
+            request.request_id = f"{request_id}.{conflicts}"
     except BrokerError as error:
         error.args = (f"cannot enqueue {spec.type} ({len(envelope.body):,} bytes): {error}",)
         if is_in_task and exceeds(error, "limits.file"):
@@ -41,43 +49,28 @@ def enqueue(
         raise
 
 
-def _enqueue_inline(http: Http, spec: task_pb2.TaskSpec, envelope: Envelope, request_id: str, timeout: float) -> bool:
-    """False: the message is too large."""
-    try:
-        _enqueue_shrinking(http, spec, envelope, request_id, timeout)
-    except BrokerError as error:
-        if not exceeds(error, "limits.payload", "limits.message"):
-            raise
-        return False
-    return True
+def _send_inline_or_as_file(
+    http: Http, request: pb.EnqueueRequest, envelope: Envelope, timeout: float
+) -> pb.EnqueueResult:
+    """Each call uploads anew, because the broker deletes the file of a duplicate."""
+    if len(envelope.body) <= _MAX_PAYLOAD and not request.task.files:
+        try:
+            return _send(http, request, envelope, timeout)
+        except BrokerError as error:
+            if not exceeds(error, "limits.payload", "limits.message"):
+                raise
+    with uploaded(http, request.task.queue, envelope.pack(), timeout) as file:
+        move_to_file(request.task, file)
+        return _send(http, request, envelope, timeout)
 
 
-def _enqueue_shrinking(
-    http: Http, spec: task_pb2.TaskSpec, envelope: Envelope, request_id: str, timeout: float
-) -> None:
+def _send(http: Http, request: pb.EnqueueRequest, envelope: Envelope, timeout: float) -> pb.EnqueueResult:
     while True:
         try:
-            _enqueue_with_free_key(http, pb.EnqueueRequest(request_id=request_id, task=spec), timeout)
-            return
+            return pb.EnqueueResponse.FromString(http.call("TaskService/Enqueue", request, retry_for=timeout)).result
         except BrokerError as error:
-            if not exceeds(error, "limits.headers") or not shrink_headers(spec, envelope):
+            if not exceeds(error, "limits.headers") or not shrink_headers(request.task, envelope):
                 raise
-
-
-def _enqueue_with_free_key(http: Http, request: pb.EnqueueRequest, timeout: float) -> None:
-    request_id, key = request.request_id, request.task.unique_key.key
-    for conflicts in range(_MAX_KEY_CONFLICTS + 2):
-        response = pb.EnqueueResponse.FromString(http.call("TaskService/Enqueue", request, retry_for=timeout))
-        if not response.result.duplicate:
-            return
-        # Celery lets tasks share an ID. This key is free again at once, but stays in the index for revocations.
-        request.task.ClearField("unique_key")
-        if conflicts < _MAX_KEY_CONFLICTS:
-            request.task.unique_key.key = key + SHARED_ID_SUFFIX
-            request.task.unique_key.window.FromMilliseconds(1)
-        else:
-            log.warning("Too many tasks were sent at once with the ID %s; a revocation may miss this one", key)
-        request.request_id = f"{request_id}.{conflicts}"
 
 
 def _record_refusal(http: Http, spec: task_pb2.TaskSpec, request_id: str) -> None:

@@ -157,6 +157,7 @@ def shrink_headers(spec: task_pb2.TaskSpec, envelope: Envelope) -> bool:
 def move_to_file(spec: task_pb2.TaskSpec, file: task_pb2.TaskFile) -> None:
     """`file` has the packed message."""
     spec.payload, spec.content_type = b"", _PACKED
+    del spec.files[:]
     spec.files.append(file)
     spec.worker_labels.update(WORKER_LABELS)
 
