@@ -147,7 +147,8 @@ class _Generator:
         choice, settings = self.random.choice, self.application.settings
         options = {"queue_order_strategy": strategy, "priority_steps": steps}
         settings["broker_transport_options"] = {name: value for name, value in options.items() if value}
-        settings["task_routes"] = {"routed.*": choice(self.single_routes)}
+        # Without a queue, Celery would declare nothing, and Redis would treat a topic exchange as direct.
+        settings["task_routes"] = {"routed.*": {"queue": "celery"} | choice(self.single_routes)}
         settings["task_acks_late"] = self.chance(0.5)
         settings["task_serializer"] = choice(["json", "json", "pickle"])
         settings["task_compression"] = choice([None, None, "zlib"])
