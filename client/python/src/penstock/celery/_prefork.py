@@ -14,7 +14,8 @@ def attach(consumer: Any) -> None:
     pool: Any = task_pool._pool
     if isinstance(pool, AsynPool):
         task_pool.stop = functools.partial(_stop, task_pool)
-        vars(pool).update(close=functools.partial(_close, pool), flush=functools.partial(_flush, pool))
+        task_pool.flush = functools.partial(_flush, pool)
+        vars(pool)["close"] = functools.partial(_close, pool)
 
 
 def _stop(task_pool: Any) -> None:
@@ -42,7 +43,7 @@ def _flush(pool: Any) -> None:
     for job in kept:
         job.discard = lambda: None
     try:
-        type(pool).flush(pool)
+        pool.flush()
     finally:
         for job in kept:
             del job.discard
