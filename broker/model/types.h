@@ -81,7 +81,7 @@ enum class ApiRecord : char {
   kAccess = 'r',
   kStats = 'h',
   kSignOut = 'o',
-  kBinding = 'a'
+  kBinding = 'm'
 };
 
 }  // namespace penstock::broker

@@ -17,8 +17,7 @@
 namespace penstock::broker::bindings {
 namespace {
 
-constexpr char kBindingKind = 'm';
-constexpr ApiRecord kBindingRecord{kBindingKind};
+constexpr char kBindingKind = static_cast<char>(ApiRecord::kBinding);
 constexpr size_t kMaxBindings = 100'000;
 constexpr size_t kMaxRoutingKeyBytes = 1'024;
 constexpr int kBindingsPerPage = 1'000;
@@ -40,14 +39,14 @@ void WriteBinding(Api& api, const v1::Binding& binding, std::string body, Call& 
   const size_t bytes = kSmallCommandBytes + 2 * binding.ByteSizeLong();
   Ask(
       api.context.door, api.context.tickets,
-      PutRecordsCommand{{}, kBindingRecord, {{BindingId(binding), std::move(body)}}}, bytes,
+      PutRecordsCommand{{}, ApiRecord::kBinding, {{BindingId(binding), std::move(body)}}}, bytes,
       [&call](const Reply& reply) { call.End(reply.status); }, call.Patience());
 }
 
 // Concurrent calls may exceed the limit slightly.
 absl::Status CheckRoomForBinding(const TaskReader& reader, const v1::Binding& binding) {
   const Keys& keys = reader.keys();
-  const std::string key = keys.OfApi(kBindingRecord, BindingId(binding));
+  const std::string key = keys.OfApi(ApiRecord::kBinding, BindingId(binding));
   if (reader.store().Get(Family::kMeta, key).ok()) return absl::OkStatus();
   size_t count = 0;
   RETURN_IF_ERROR(reader.store().Scan(Family::kMeta, keys.First(kBindingKind), keys.Past(kBindingKind),
@@ -89,9 +88,9 @@ absl::Status ReadBindings(const TaskReader& reader, const Pass* pass, const v1::
                           v1::ListBindingsResponse* response) {
   const Keys& keys = reader.keys();
   const std::string& exchange = request.exchange();
-  std::string begin = keys.OfApi(kBindingRecord, exchange);
+  std::string begin = keys.OfApi(ApiRecord::kBinding, exchange);
   const std::string end = exchange.empty() ? keys.Past(kBindingKind) : begin + static_cast<char>(',' + 1);
-  begin = std::clamp(keys.OfApi(kBindingRecord, request.page_token()), begin, end);
+  begin = std::clamp(keys.OfApi(ApiRecord::kBinding, request.page_token()), begin, end);
   absl::Status opened;
   RETURN_IF_ERROR(reader.store().Scan(Family::kMeta, begin, end, [&](std::string_view key, std::string_view value) {
     const auto record = OpenRecord<records::BindingRecord>(key, value);
