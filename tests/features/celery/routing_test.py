@@ -184,8 +184,9 @@ class Bindings(CeleryCase):
     @slow
     def test_a_worker_binds_its_queues_and_those_of_add_consumer(self):
         self.serve()
-        self.worker("solo", with_exchanges=True)
-        self.app.control.add_consumer("late", "shop", "topic", "*.created", reply=True, limit=1, timeout=LIMIT)
+        worker = self.worker("solo", with_exchanges=True)
+        self.app.control.add_consumer("late", "shop", "topic", "*.created")
+        self.await_log(worker, "Started consuming from late")
         self.assertEqual(self.send("shop", "order.created"), ["late", "orders"])
         self.app.send_task("shop.record", ["everyone"], exchange="everyone", routing_key="k")
         self.await_runs("everyone")
