@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -86,7 +87,9 @@ class Quick(DisksCase):
         cluster.lose_disk("b")
         cluster.start("b", "c")
         self.await_problem("begin --anew", at="b")
-        self.assertRegex(cluster.penstock("cluster", "status", at="b").stdout, "broker c is running, and has [1-9]")
+        self.await_etcd("b", "c")
+        running = re.compile("broker c is running, and has [1-9]")
+        until("the status names c", lambda: running.search(cluster.penstock("cluster", "status", at="b").stdout))
         self.refused(6, "broker c is running and has newer data", "cluster", "begin", "--anew", "--accept-loss", at="b")
         self.assertIn("c is the leader", self.ok("cluster", "begin", "--anew", "--accept-loss", at="bc"))
         self.has(task)

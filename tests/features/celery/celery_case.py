@@ -44,7 +44,7 @@ class CeleryCase(TaskCase):
         return f"penstock://{f':{token}@' if token else ''}127.0.0.1:{self.b.web_port}"
 
     def connect(self, url, **config):
-        self.config = {"broker_url": url, "result_backend": f"file://{self.directory}/results"} | config
+        self.config = {"broker_url": url, "result_backend": f"shop:Files+file://{self.directory}/results"} | config
         self.app = shop.create_app(self.config)
         self.addCleanup(self.app.close)
 

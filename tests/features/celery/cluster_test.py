@@ -34,6 +34,27 @@ class Cluster(CeleryCase, TaskCluster):
             self.assertEqual(self.value(bound), 3)
             self.assertTrue(self.app.control.ping(limit=1, timeout=LIMIT))
 
+    def start_across_partitions(self):
+        """The queue `apart` is a hop further away than `celery`."""
+        self.begin("--cluster.partitions", "apart")
+        self.lead("a", "c")
+        self.use("a")
+        self.connect(f"penstock://127.0.0.1:{self.cluster.port('a', WEB)}")
+        self.worker("prefork", "-Q", "celery,apart", worker_disable_prefetch=True)
+
+    def test_a_backlog_does_not_starve_a_queue_of_another_partition(self):
+        self.start_across_partitions()
+        for number in range(20):
+            shop.hold.delay(f"bulk{number}")
+        self.await_runs("bulk0")
+        for number in range(3):
+            shop.hold.apply_async([f"mail{number}"], queue="apart")
+        for count in range(1, 10):
+            self.allow(self.runs()[-1])
+            until(lambda count=count: len(self.runs()) > count)
+            until(lambda: self.count("running", "celery") + self.count("running", "apart") == 1)
+        self.assertIn("mail2", self.runs())
+
     def test_no_task_is_lost_when_workers_and_leaders_are_killed(self):
         cluster = self.begin()
         self.connect_to_all(task_ignore_result=True)

@@ -1,5 +1,7 @@
 """Tasks for messages_test.py."""
 
+from celery.exceptions import Reject
+
 import shop
 from celery import shared_task
 
@@ -26,3 +28,8 @@ def measure_if(data, name):
 @shared_task
 def hold_with(data, name):
     shop.hold(name)
+
+
+@shared_task
+def reject():
+    raise Reject("out of stock", requeue=False)

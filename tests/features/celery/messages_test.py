@@ -18,7 +18,7 @@ from celery import chord, group
 from celery_case import CeleryCase
 from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
-from messages_tasks import hold_with, measure, measure_after_retry, measure_if
+from messages_tasks import hold_with, measure, measure_after_retry, measure_if, reject
 
 LARGE = "x" * 1_200_000
 SMALL_LIMITS = [f"--limits.{name}=32KiB" for name in ("payload", "result", "checkpoint")] + ["--limits.message=128KiB"]
@@ -274,6 +274,14 @@ class OperatorActions(MessageCase):
         self.assertEqual(self.value(self.app.AsyncResult(result.id)), 5)
 
     @slow
+    def test_a_rejected_part_is_refused_only_if_celery_has_counted_it(self):
+        self.serve()
+        self.worker()
+        part = chord([reject.s(), shop.add.s(1, 1)], shop.total.s())().parent[0]
+        message = self.error_of(part)["message"]
+        self.assertEqual(SEND_AGAIN in message, part.state == "FAILURE", message)
+
+    @slow
     def test_expired_tasks_are_not_dead(self):
         self.token = "admin"
         self.serve(access=access_with())
@@ -285,6 +293,7 @@ class OperatorActions(MessageCase):
                 self.ends(self.task_of(result), state)
             self.kill(worker)
         self.assertEqual((self.runs(), self.count("enqueuedTotal", "celery")), ([], 4))
+        self.assertNotIn("CancelTask", str(self.call("GetStatus").get("findings")))
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 import penstock.celery  # noqa: F401
+from celery.backends.filesystem import FilesystemBackend
 from celery.exceptions import Reject
 from celery.worker import state as worker_state
 from celery.worker.request import Request
@@ -14,6 +15,15 @@ from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
 from celery import Celery, shared_task, signals
+
+
+class Files(FilesystemBackend):
+    """Celery's own backend lets a reader see half of a result."""
+
+    def set(self, key, value):
+        draft = os.urandom(8).hex().encode()
+        super().set(draft, value)
+        os.replace(self._filename(draft), self._filename(key))
 
 
 def create_app(config):

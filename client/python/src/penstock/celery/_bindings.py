@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
 from penstock.celery._http import BrokerError, Http
+from penstock.celery._permissions import is_permitted
 
 
 class Binding(NamedTuple):
@@ -24,10 +24,7 @@ def readers_of(channel: str) -> Binding:
 
 
 def may_bind(http: Http, binding: Binding, retry_for: float) -> bool:
-    """Asks first, because `penstock status` would report a producer's denied call."""
-    rules = http.call("AccessService/GetCaller", {}, retry_for=retry_for).get("rules", ())
-    patterns = [pattern for rule in rules if "work" in rule.get("rights", ()) for pattern in rule["queues"]]
-    return all(any(fnmatchcase(name, pattern) for pattern in patterns) for name in (binding.exchange, binding.queue))
+    return is_permitted(http, "work", [binding.exchange, binding.queue], retry_for)
 
 
 def bind(http: Http, binding: Binding, retry_for: float) -> None:

@@ -13,6 +13,7 @@ from penstock._clock import monotonic
 from penstock._proto import worker_service_pb2 as pb
 from penstock.celery._http import BrokerError, Http
 from penstock.celery._lease import EXPIRED_REASON, Lease, series_of
+from penstock.celery._permissions import is_permitted
 from penstock.celery._settings import Settings
 from penstock.celery._threads import NativeLock, PerProcess, Retries, Waker, log, start_thread
 
@@ -226,16 +227,19 @@ class Keeper:
             self._extend(http, queue, unsaved)
         request = pb.FinishRequest(queue=queue)
         sent = [(lease, lease.delivery) for lease in leases]
+        if (cancelled := [lease for lease in leases if lease.cancel_reason]) and is_permitted(http, "operate", [queue]):
+            for lease in cancelled:
+                _request_cancellation(http, lease)
         for lease, delivery in sent:
             assert lease.outcome is not None
             outcome = request.outcomes.add(task_id=delivery.task_id, fencing_token=delivery.fencing_token)
             outcome.MergeFrom(lease.outcome)
             if lease.cancel_reason == EXPIRED_REASON:
                 # The failure of a cancelled task tells other workers that Celery knows.
-                if not _request_cancellation(http, lease):
+                if not lease.cancel_requested:
                     outcome.completed.result = b"Not run: the task has expired."
                     outcome.completed.content_type = "text/plain; charset=utf-8"
-            elif lease.cancel_reason and _request_cancellation(http, lease):
+            elif lease.cancel_reason and lease.cancel_requested:
                 outcome.cancelled.SetInParent()
         if (half := len(leases) // 2) and request.ByteSize() > _BATCH_BYTES:
             self._finish(http, queue, leases[:half])
@@ -269,8 +273,7 @@ def _continues(lease: Lease, delivery: pb.Delivery) -> bool:
     return lease.started_at is not None and has_expired and not is_released
 
 
-def _request_cancellation(http: Http, lease: Lease) -> bool:
-    """False if the worker lacks the operate permission, or the task has ended."""
+def _request_cancellation(http: Http, lease: Lease) -> None:
     if not lease.cancel_requested:
         request = {"taskId": lease.delivery.task_id, "reason": lease.cancel_reason, "requestId": lease.tag}
         try:
@@ -279,7 +282,6 @@ def _request_cancellation(http: Http, lease: Lease) -> bool:
         except BrokerError as error:
             if error.code not in ("permission_denied", "not_found", "failed_precondition"):
                 raise
-    return lease.cancel_requested
 
 
 def _for_each_batch(send: Callable[[Http, str, list[Lease]], None], http: Http, leases: Iterable[Lease]) -> None:

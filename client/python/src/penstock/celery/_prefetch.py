@@ -55,8 +55,11 @@ class Prefetcher:
         self._pending: dict[str, Lease] = {}
         # The tasks that will need a slot when Celery lets them go.
         self._parked: dict[str, Lease] = {}
-        # The tasks on their way back. Leasing others meanwhile would change the order.
-        self._returning: list[Lease] = []
+        # Their queues are not polled until the broker has their outcomes. A task on its way back would be overtaken,
+        # and cancellations, which take a call each, would pile up.
+        self._unreported: list[Lease] = []
+        # The queues whose tasks went back get the next free slots. Otherwise the fastest partition would get them all.
+        self._owed: list[str] = []
         # How many tasks may wait for a slot.
         self._window = _UNLIMITED_PREFETCH
         self._next_review = 0.0
@@ -80,6 +83,10 @@ class Prefetcher:
         self._slot_count = slots.count()
         self._window = _UNLIMITED_PREFETCH if slots.allows_prefetch else 0
         self._slots = slots
+        for lease in self.keeper.held():  # of the consumer before a restart
+            if lease.started_at is not None:
+                lease.on_end = self._on_end
+                self._add_pending(lease)
 
     def set_limit(self, count: int) -> None:
         self.limit = count or _UNLIMITED_PREFETCH
@@ -88,7 +95,7 @@ class Prefetcher:
     def set_queues(self, queues: list[str]) -> None:
         """Returns the unstarted tasks of all other queues. Polling resumes with the next call of `poll`."""
         with self._lock:
-            self._queues, self._polled_queues = queues, []
+            self._queues, self._polled_queues, self._owed = queues, [], []
             self._replace_pollers([])
         for lease in list(self.unacknowledged.values()):
             if lease.delivery.spec.queue not in queues:
@@ -122,8 +129,13 @@ class Prefetcher:
         if self._slots is not None:
             request.concurrency = self._slot_count
             request.prefetch = count - min(max(self.free_slots, 0), count)
-        request.wait.FromMilliseconds(math.ceil(self.time_to_review() * 1_000))
+        request.wait.FromMilliseconds(0 if self._owed else math.ceil(self.time_to_review() * 1_000))
         return request
+
+    def end_turn(self, queues: list[str]) -> None:
+        if self._owed:
+            with self._lock:
+                self._owed = [queue for queue in self._owed if queue not in queues]
 
     def lease(self, http: Http, request: pb.LeaseRequest) -> list[Lease]:
         response = http.call("WorkerService/Lease", request, wait=request.wait.seconds + bool(request.wait.nanos))
@@ -160,7 +172,7 @@ class Prefetcher:
             return max(self._next_review - monotonic(), _LINGER)
         return self.settings.poll_seconds
 
-    def review(self) -> bool:
+    def review(self, queues: list[str]) -> bool:
         """Runs between polls, so that a poll does not receive what goes back. False: it is too early for the next."""
         if (slots := self._slots) is None:
             return True
@@ -172,8 +184,10 @@ class Prefetcher:
             if now >= self._next_review:
                 self._next_review = now + _REVIEW_INTERVAL
                 self._return_surplus(slots, now)
-            self._returning = [lease for lease in self._returning if not lease.is_lost]
-            return not self._returning
+            self._unreported = [lease for lease in self._unreported if not lease.is_lost]
+            blocked = {lease.delivery.spec.queue for lease in self._unreported}
+            owed = [queue for queue in self._owed if queue not in blocked]
+            return blocked.isdisjoint(queues) and (not owed or owed[0] in queues)
 
     def close(self) -> None:
         self.set_queues([])
@@ -196,6 +210,9 @@ class Prefetcher:
     def _unpark(self, lease: Lease, now: float) -> None:
         self._parked.pop(lease.tag, None)
         lease.is_parked, lease.waiting_since = False, now
+        self._add_pending(lease)
+
+    def _add_pending(self, lease: Lease) -> None:
         self._pending[lease.tag] = lease
         if lease.outcome is not None:  # checked last, because another thread may end it
             self._pending.pop(lease.tag, None)
@@ -217,12 +234,16 @@ class Prefetcher:
         for lease in reversed(surplus):
             if not self.keeper.withdraw(lease):
                 break  # it would overtake the older ones
-            self._returning.append(lease)
+            self._unreported.append(lease)
+            if (queue := lease.delivery.spec.queue) in self._queues and queue not in self._owed:
+                self._owed.append(queue)
             slots.forget(lease)
 
     def _on_end(self, lease: Lease) -> None:
         self.unacknowledged.pop(lease.tag, None)
         self._pending.pop(lease.tag, None)
+        if self._slots is not None and lease.cancel_reason:
+            self._unreported.append(lease)
         if self._slots is not None and self._slots.allows_prefetch and lease.started_at is not None:
             # This many tasks like it would start in half of the time that they may wait.
             fitting = self._slot_count * MAX_WAIT / 2 / max(monotonic() - lease.started_at, 1e-6)
@@ -263,7 +284,10 @@ class _Poller:
         while not self.is_stopped:
             try:
                 if (request := request or self._next_request()) is not None:
-                    self._owner.offer(leases := self._owner.lease(self._http, request))
+                    try:
+                        self._owner.offer(leases := self._owner.lease(self._http, request))
+                    finally:
+                        self._owner.end_turn(self._queues)
                     self._could_prefetch = not request.prefetch or len(leases) > request.max_tasks - request.prefetch
                     request = None
                     retries.succeeded()
@@ -282,7 +306,7 @@ class _Poller:
         owner = self._owner
         self._wait(lambda: owner.room > 0, owner.time_to_review())
         self._wait(self._is_worth_polling, _LINGER)
-        if not owner.review():
+        if not owner.review(self._queues):
             self.waker.wait(_LINGER)
             return None
         if (room := owner.room) <= 0 or self.is_stopped:

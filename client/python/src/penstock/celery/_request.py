@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 
 from billiard.einfo import ExceptionInfo
 from celery.backends.base import DisabledBackend
-from celery.exceptions import Ignore, MaxRetriesExceededError, TaskRevokedError, WorkerLostError
+from celery.exceptions import Ignore, MaxRetriesExceededError, Reject, TaskRevokedError, WorkerLostError
 from celery.worker import state
 
 from penstock.celery import _chords, _revocation
@@ -174,6 +174,8 @@ class _Run:
             self.lease.complete()
         elif self.last_event == "task-retried":
             self.lease.complete(f"Celery retries this task as a new one with the same tag. {error}")
+        elif isinstance(error, Reject) and self.last_event != "task-failed":  # Celery records it only from 5.7 on
+            self.lease.fail(type(error).__name__, _text_of(error), exc_info.traceback or "")
         else:
             kind = getattr(error, "exc_cls_name", type(error).__name__)  # Celery wraps what it cannot pickle
             self.fail(request, kind, _text_of(error), exc_info.traceback or "")
