@@ -115,8 +115,12 @@ class CeleryCase(TaskCase):
         task = self.ends(self.task_of(result, **selection), "completed")
         self.assertEqual([word(attempt["outcome"]) for attempt in task["attempts"]], ["completed"])
 
+    def pass_seconds(self, seconds):
+        """Gives a worker the time to do what it must not."""
+        task = self.start({"queue": "timer", "type": "t", "retryPolicy": {"maxAttempts": 1}})
+        self.call("Lease", queues=["timer"], duration=f"{seconds}s", wait="60s")
+        self.ends(task, "dead")
+
     def outlast_lease(self):
         """Returns once a lease that nobody renews has expired."""
-        task = self.start({"queue": "timer", "type": "t", "retryPolicy": {"maxAttempts": 1}})
-        self.call("Lease", queues=["timer"], duration=f"{LEASE + 1}s", wait="60s")
-        self.ends(task, "dead")
+        self.pass_seconds(LEASE + 1)

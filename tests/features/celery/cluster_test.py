@@ -1,10 +1,13 @@
 """Celery on a cluster: partitions, and 20,000 tasks while workers and leaders are killed."""
 
+import signal
+import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import shop
 from celery_case import CeleryCase
+from harness.cluster_case import PATIENT
 from harness.task_cluster import TaskCluster
 from harness.tiers import main
 from harness.waiting import LIMIT, until
@@ -34,26 +37,26 @@ class Cluster(CeleryCase, TaskCluster):
             self.assertEqual(self.value(bound), 3)
             self.assertTrue(self.app.control.ping(limit=1, timeout=LIMIT))
 
-    def start_across_partitions(self):
-        """The queue `apart` is a hop further away than `celery`."""
-        self.begin("--cluster.partitions", "apart")
+    def test_a_backlog_does_not_starve_a_queue_of_a_slower_partition(self):
+        cluster = self.begin(*PATIENT, "--cluster.partitions", "apart")
         self.lead("a", "c")
         self.use("a")
-        self.connect(f"penstock://127.0.0.1:{self.cluster.port('a', WEB)}")
+        self.connect(f"penstock://127.0.0.1:{cluster.port('a', WEB)}")
         self.worker("prefork", "-Q", "celery,apart", worker_disable_prefetch=True)
-
-    def test_a_backlog_does_not_starve_a_queue_of_another_partition(self):
-        self.start_across_partitions()
         for number in range(20):
             shop.hold.delay(f"bulk{number}")
         self.await_runs("bulk0")
-        for number in range(3):
+        for number in range(2):
             shop.hold.apply_async([f"mail{number}"], queue="apart")
-        for count in range(1, 10):
+        self.pass_seconds(3)
+        for count in range(1, 7):
+            cluster.send("c", signal.SIGSTOP)
             self.allow(self.runs()[-1])
+            time.sleep(0.3)  # the latency of the slower partition
+            cluster.send("c", signal.SIGCONT)
             until(lambda count=count: len(self.runs()) > count)
-            until(lambda: self.count("running", "celery") + self.count("running", "apart") == 1)
-        self.assertIn("mail2", self.runs())
+            self.pass_seconds(3)  # the other task goes back
+        self.assertIn("mail1", self.runs())
 
     def test_no_task_is_lost_when_workers_and_leaders_are_killed(self):
         cluster = self.begin()

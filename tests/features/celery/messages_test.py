@@ -293,7 +293,7 @@ class OperatorActions(MessageCase):
                 self.ends(self.task_of(result), state)
             self.kill(worker)
         self.assertEqual((self.runs(), self.count("enqueuedTotal", "celery")), ([], 4))
-        self.assertNotIn("CancelTask", str(self.call("GetStatus").get("findings")))
+        self.assertNotIn("denied", str(self.call("ListAuditEntries")).lower())
 
 
 if __name__ == "__main__":

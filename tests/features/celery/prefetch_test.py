@@ -20,12 +20,6 @@ class PrefetchCase(CeleryCase):
     def pollers(self):
         return [worker for worker in self.call("ListWorkers").get("workers", []) if worker["queues"] == ["celery"]]
 
-    def pass_seconds(self, seconds):
-        """Gives a worker the time to do what it must not."""
-        task = self.start({"queue": "timer", "type": "t", "retryPolicy": {"maxAttempts": 1}})
-        self.call("Lease", queues=["timer"], duration=f"{seconds}s", wait="60s")
-        self.ends(task, "dead")
-
     def check_unstarted_tasks_go_back(self, pool, **config):
         self.serve(**config)
         shop.hold.delay("long")
