@@ -30,7 +30,8 @@ absl::Status NotEnqueuedError(const NamedUid& named, const absl::StatusOr<v1::Ta
   if (!stand_in.ok()) return absl::NotFoundError(stand_in.status().message());
   return absl::NotFoundError(
       fmt::format("task {} not found, because no outbox row with this uid has been relayed; check that its transaction "
-                  "has committed and that penstock-relay is running",
+                  "has committed and that penstock-relay is running. For a Celery ID, use: penstock task list "
+                  "--tag ID",
                   named.text));
 }
 
