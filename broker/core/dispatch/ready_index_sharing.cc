@@ -32,6 +32,16 @@ void BringUpToDate(Share* share, Time now) {
   share->floor_seen = LevelOf(*share).floor;
 }
 
+// Whether a task of unknown length has gone before more urgent ones, and is still running.
+bool IsTryingLowerTask(const Subscription& subscription) {
+  const auto has_turn = [](const Level& level) { return level.lower_turns.running > 0; };
+  if (std::ranges::none_of(subscription.levels, has_turn)) return false;
+  return std::ranges::any_of(subscription.shares, [&](const auto& entry) {
+    const Share& share = *entry.second;
+    return share.usual_run == 0 && share.account.running > 0 && has_turn(LevelOf(share));
+  });
+}
+
 }  // namespace
 
 void ReadyIndex::Publish(Share* share) {
@@ -87,7 +97,8 @@ Choice ReadyIndex::FindLowerTurn(const Share& urgent, Time now, absl::FunctionRe
       choice.max_tasks = ClampTasks(-turns.total() / share.usual_run);
     } else {
       // Tasks of unknown length are assumed to be like the urgent ones, and are tried one at a time.
-      choice.max_tasks = share.account.running == 0 && -turns.total() >= ExpectedRun(urgent) ? 1 : 0;
+      const bool has_credit = share.account.running == 0 && -turns.total() >= ExpectedRun(urgent);
+      choice.max_tasks = has_credit && !IsTryingLowerTask(*subscription) ? 1 : 0;
     }
     choice.lower_turn = true;
     if (choice.max_tasks > 0) return choice;

@@ -86,6 +86,19 @@ TEST(SharingTest, UrgentTasksPassLongReports) {
   }
 }
 
+TEST(SharingTest, LongTasksOfSeveralLowerPrioritiesAreTriedOneAtATime) {
+  for (const bool pull : {false, true}) {
+    World world({{.priority = 0, .run = 10 * kMinute},
+                 {.priority = 1, .run = 10 * kMinute},
+                 {.queue = "b", .priority = 2, .run = 10 * kMinute},
+                 {.priority = 9, .run = 100 * kMilli}});
+    world.KeepBacklogs();
+    world.AddWorker({.slots = 2, .pull = pull});
+    world.RunFor(kMinute);
+    EXPECT_EQ(world.started(0) + world.started(1) + world.started(2), 1U) << pull;
+  }
+}
+
 TEST(SharingTest, LowPriorityTasksThatTurnOutLongTakeOneSlot) {
   World world({{.priority = 0}, {.priority = 9}});
   world.KeepBacklogs();
