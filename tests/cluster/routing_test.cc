@@ -101,11 +101,12 @@ TEST(DestinationTest, EveryMethodNamesWhatItIsAboutOrHasARule) {
       of_partition_0.insert(method.name.substr(method.name.rfind('.') + 1));
     }
   }
-  // The audit and the health of sources are in partition 0. The empty requests of the others name no queue.
+  // The audit, bindings and the health of sources are in partition 0. The empty requests of the others name no queue.
   // Partition 0 rejects a bulk job without a queue.
-  EXPECT_THAT(of_partition_0, ElementsAre("AcknowledgeGaps", "DeleteSource", "EnqueueMany", "FollowAudit", "GetDemand",
-                                          "Lease", "ListAuditEntries", "ListSources", "ReportSource", "StartBulkJob",
-                                          "StartSelectedBulkJob", "WaitTasks", "Work"));
+  EXPECT_THAT(of_partition_0,
+              ElementsAre("AcknowledgeGaps", "BindQueue", "DeleteSource", "EnqueueMany", "FollowAudit", "GetDemand",
+                          "Lease", "ListAuditEntries", "ListBindings", "ListSources", "ReportSource", "StartBulkJob",
+                          "StartSelectedBulkJob", "UnbindQueue", "WaitTasks", "Work"));
 }
 
 TEST(MergingTest, EveryFanOutKeepsTheDataOfItsPartitions) {

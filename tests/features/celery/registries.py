@@ -5,6 +5,7 @@ import json
 import sys
 
 from celery.utils.dispatch import Signal
+from kombu.transport import TRANSPORT_ALIASES
 
 import celery
 
@@ -71,6 +72,7 @@ if __name__ == "__main__":
     for module in MODULES.split():
         importlib.import_module(f"celery.{module}")
     importlib.import_module("flower.app")
+    TRANSPORT_ALIASES.pop("penstock", None)  # the plug-in has added it if the package's metadata is on the path
     before = snapshot()
     importlib.import_module("penstock.celery")
     report = {"import": changes(before)}
