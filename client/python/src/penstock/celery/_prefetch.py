@@ -29,6 +29,9 @@ _BATCH = 100
 _UNLIMITED_PREFETCH = 1_000
 # How long a poll waits for more room while most of it is taken.
 _LINGER = 0.01
+# The pause after a poll that took several tasks and emptied its queues. Tasks that arrive in a stream then share their
+# calls and commits, and a single task is not delayed.
+_STREAM_PAUSE = 0.02
 # A task that has waited this many seconds for a slot returns to its queue.
 MAX_WAIT = 1.0
 # While a worker holds tasks, its polls end after this many seconds, because they describe its free slots.
@@ -289,8 +292,11 @@ class _Poller:
                     finally:
                         self._owner.end_turn(self._queues)
                     self._could_prefetch = not request.prefetch or len(leases) > request.max_tasks - request.prefetch
+                    is_stream = self._could_prefetch and 1 < len(leases) < request.max_tasks
                     request = None
                     retries.succeeded()
+                    if is_stream:
+                        self.waker.wait(_STREAM_PAUSE)
             except Exception as error:
                 if isinstance(error, BrokerError) and error.code == "invalid_argument" and len(self._queues) > 1:
                     request = None

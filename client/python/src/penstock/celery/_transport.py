@@ -162,8 +162,11 @@ class Transport(base.Transport):
                 return
 
     def _deliver_one(self) -> bool:
-        while self._actions:
-            self._actions.popleft()()
         # Broadcasts go first, so that a revocation overtakes its task.
         channels = list(self.channels)
-        return any(map(Channel.deliver_broadcast, channels)) or any(map(Channel.deliver_task, channels))
+        if any(map(Channel.deliver_broadcast, channels)) or any(map(Channel.deliver_task, channels)):
+            return True
+        # Actions go last, so that the tasks of one poll save their start markers in one call.
+        while self._actions:
+            self._actions.popleft()()
+        return False
