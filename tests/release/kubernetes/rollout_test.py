@@ -147,11 +147,11 @@ class Rollout(KubernetesTest):
             self.assertEqual(replaced(release), [])
 
             serving.report_again()
-            self.kubelet.down.clear()
-            eventually("the broker is back", lambda: failed.ready)
             failed.report_again()
+            eventually("the failed pod is replaced", lambda: replaced(release))
+            self.kubelet.down.clear()
             run(*wait.split(), f"--timeout={TIMEOUT_SECONDS}s")
-            self.assertEqual(replaced(release), BROKERS)
+            self.assertEqual(replaced(release), ["penstock-0", "penstock-2", "penstock-1"])
             self.assert_safe_and_complete(release)
 
     def test_kubectl_apply_and_restart(self) -> None:
