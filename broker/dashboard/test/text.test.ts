@@ -29,7 +29,9 @@ test('a quoted word reaches the program as it is', () => {
     '\x1b[1m',
     'é\u202e1',
   ];
-  const printed = execFileSync('bash', ['-c', `printf '%s\\0' ${words.map(quote).join(' ')}`], { encoding: 'utf8' });
+  const printed = execFileSync('bash', ['--norc', '-c', `printf '%s\\0' ${words.map(quote).join(' ')}`], {
+    encoding: 'utf8',
+  });
   assert.deepEqual(printed.split('\0').slice(0, -1), words);
 });
 

@@ -23,7 +23,9 @@ function shell(t: TestContext, broker: Broker, script: string, variables = {}) {
     KC_OPTS: `-Duser.home=${broker.folder} -XX:TieredStopAtLevel=1`,
     ...variables,
   };
-  const child = spawn('bash', ['-eo', 'pipefail', '-c', script], { cwd: broker.folder, env, detached: true });
+  // Bash may read ~/.bashrc if its input is a socket, as Node's pipes are. That file can change PATH.
+  const options = ['--norc', '-eo', 'pipefail', '-c', script];
+  const child = spawn('bash', options, { cwd: broker.folder, env, detached: true });
   child.stdin.end();
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk));
@@ -176,6 +178,7 @@ test('the Keycloak recipe', async (t) => {
   await t.test('a service keeps working after its token has expired, without a warning', async (t) => {
     writeFileSync(join(broker.folder, 'billing.py'), guide.service);
     const service = shell(t, broker, guide.startService);
+    t.after(() => t.diagnostic(service.output()));
     const charge = { queue: 'billing', type: 'billing.charge', payloadJson: { order: 1 } };
     await broker.reaches('completed', await broker.enqueue(charge));
 

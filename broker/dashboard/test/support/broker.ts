@@ -165,7 +165,7 @@ export class Broker {
     const words = asks ? '"$1" "$2" --yes "${@:3}"' : '"$@"';
     const script = `penstock() { "$PROGRAM" ${words}; }\n${line}`;
     const env = { ...this.clientEnvironment, PROGRAM: join(bin, 'penstock'), PENSTOCK_TIMEOUT: `${hangMs}ms` };
-    return (await run('bash', ['-c', script], { env, cwd: this.folder })).stdout;
+    return (await run('bash', ['--norc', '-c', script], { env, cwd: this.folder })).stdout;
   }
 
   /** Starts a worker whose handlers are shell scripts, by type. */
