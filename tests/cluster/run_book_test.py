@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What docs/operations/cluster.md tells an operator to do, with real brokers and a real etcd."""
 
+import itertools
 import json
 import os
 import shutil
@@ -177,16 +178,26 @@ class Running(ClusterCase):
             acknowledged.extend(ran.stdout.split())
             return ran.returncode
 
-        def is_full():
+        def fill():
             # Its files have room that they took before, and give that back when they are closed.
             with open(filler, "ab", buffering=0) as file, self.assertRaisesRegex(OSError, "No space"):
                 while True:
                     file.write(bytes(1 << 20))
+
+        def is_full():
+            fill()
             return enqueue() != 0 and "still no space" in cluster.log("b")
 
+        def commits_wait():
+            # An enqueue is rejected before it commits, so another write must be the one that waits.
+            fill()
+            cluster.penstock("queue", "create", f"waiting-{next(numbers)}", "--timeout", "1s")
+            return any("commits wait for a second replica" in one for one in cluster.view("a").get("problems", []))
+
+        numbers = itertools.count()
         until("its store does not open any more", is_full)
         self.assertIn(enqueue(), (1, 5), "rejected for disk space, or unavailable")
-        self.await_problem("commits wait for a second replica")
+        until("commits wait for a second replica", commits_wait)
         self.await_problem("its disk")
 
         filler.unlink()

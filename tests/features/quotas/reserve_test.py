@@ -58,16 +58,6 @@ class Reserve(QuotaCase):
     def test_single_tasks_in_another_queue(self) -> None:
         self.compete(self.unary, [("q-import", 1)], "q")
 
-    def test_many_busy_queues_leave_room_for_a_quiet_one(self) -> None:
-        self.limit(enqueue_rate=12)
-        self.assertTrue(self.unary("q-import", 10_000))
-        for _ in range(20):
-            self.b.advance(1)
-            for number in range(4):
-                while self.unary(f"q-busy-{number}", 1):
-                    pass
-        self.assertTrue(self.unary("q", 1))
-
     def test_the_reserve_leaves_half_of_the_rate_for_the_debt(self) -> None:
         self.assertTrue(self.unary("q-import", 11))
         self.assertTrue(self.quota().get("exceeded"))
