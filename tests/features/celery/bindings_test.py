@@ -1,9 +1,13 @@
 """The bindings of BroadcastService."""
 
+import subprocess
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
+from harness.paths import BIN
 from harness.task_case import TaskCase
 from harness.tiers import main, slow
+from harness.waiting import LIMIT
 
 
 class Bindings(TaskCase):
@@ -12,6 +16,18 @@ class Bindings(TaskCase):
 
     def queues(self, **request):
         return [binding["queue"] for binding in self.call("ListBindings", **request).get("bindings", [])]
+
+    def store_bindings(self):
+        """Returns the response that ListBindings must give."""
+        self.bind("direct", "k")
+        self.bind("topic", "a.#", exchange="f", topic=True)
+        self.bind("removed")
+        self.bind("removed", method="UnbindQueue")
+        direct = {"exchange": "e", "queue": "direct", "routingKey": "k"}
+        return {"bindings": [direct, {"exchange": "f", "queue": "topic", "routingKey": "a.#", "topic": True}]}
+
+    def offline(self, *arguments):
+        subprocess.run([BIN / "penstock-broker", *arguments], check=True, stdout=subprocess.DEVNULL, timeout=LIMIT)
 
     def test_routing_keys(self):
         self.with_clock()
@@ -42,6 +58,29 @@ class Bindings(TaskCase):
             self.bind("removed", method="UnbindQueue")
         self.crash()
         self.assertEqual(self.call("ListBindings"), {"bindings": [{"exchange": "e", "queue": "kept"}]})
+
+    def test_a_restore_returns_the_bindings_of_the_backup(self):
+        backups = self.enterContext(tempfile.TemporaryDirectory())
+        self.on_disk("--backup.dir", backups)
+        stored = self.store_bindings()
+        with self.b.grpc_stream("CreateBackup") as progress:
+            self.assertIn("backup", list(progress)[-1])
+        self.bind("later")
+        self.bind("direct", "k", method="UnbindQueue")
+        self.b.stop()
+        (data := self.b.folder / "data").rename(self.b.folder / "lost")
+        self.offline("--data-dir", data, "--restore", f"{backups}/default")
+        self.b.start()
+        self.assertEqual(self.call("ListBindings"), stored)
+
+    def test_a_repair_keeps_the_bindings(self):
+        self.on_disk()
+        stored = self.store_bindings()
+        self.b.stop()
+        data = self.b.folder / "data"
+        self.offline("--data-dir", data.rename(self.b.folder / "old"), "--repair", "--to", data)
+        self.b.start()
+        self.assertEqual(self.call("ListBindings"), stored)
 
     def test_the_queues_of_other_teams_are_withheld(self):
         self.token = "root"
