@@ -1,5 +1,6 @@
 """Celery's features on Penstock, and Penstock's features on Celery's tasks."""
 
+import subprocess
 from datetime import datetime, timedelta
 from fractions import Fraction
 from unittest import skipIf
@@ -12,6 +13,7 @@ import shop
 from celery import VERSION, chord
 from celery_case import SHORT_LEASE, CeleryCase
 from harness.messages import decode
+from harness.paths import BIN
 from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
 
@@ -106,6 +108,20 @@ class Application(CeleryCase):
             spec = self.get(self.task_of(shop.record.apply_async(["x"], eta=eta, queue="w@host")))["spec"]
             self.assertEqual([spec["type"], spec["queue"]], ["shop.record", "w:40host"])
             self.assertEqual(spec["runTime"], eta.isoformat() + "Z")
+
+    @slow
+    def test_the_cli_explains_how_to_find_a_task_by_its_celery_id(self):
+        def cli(*arguments):
+            command = [BIN / "penstock", *arguments, "--endpoint", f"127.0.0.1:{self.b.grpc_port}"]
+            return subprocess.run(command, capture_output=True, text=True, timeout=LIMIT, check=False)
+
+        self.serve()
+        result = shop.add.delay(1, 2)
+        shop.add.delay(3, 4)
+        error = cli("task", "get", result.id, "--timeout", f"{LIMIT}s").stderr
+        self.assertIn("For a Celery ID, use: penstock ", error)
+        advice = error.partition("use: penstock ")[2].splitlines()[0].replace("ID", result.id)
+        self.assertEqual(cli(*advice.split(), "-o", "name").stdout.split(), [self.task_of(result)])
 
     def test_unsupported_options_are_reported(self):
         self.serve(
