@@ -139,6 +139,50 @@ class OtherPools(PrefetchCase):
         self.assertEqual(worker.wait(LIMIT), 0)
 
 
+@slow
+class Batching(PrefetchCase):
+    def setUp(self):
+        super().setUp()
+        self.serve(imports=["keep_prefetched", "traced_calls"], worker_prefetch_multiplier=200)
+        (self.directory / "calls").touch()
+
+    def send(self, count):
+        for _ in range(count):
+            shop.hold.delay("held")
+
+    def await_calls(self, count, *kinds):
+        def calls():
+            lines = (self.directory / "calls").read_text().splitlines()
+            return [line for line in lines if line.startswith(kinds)]
+
+        until(f"the worker has traced {count} calls", lambda: len(calls()) >= count)
+        return calls()
+
+    def test_a_stream_shares_its_polls_but_a_backlog_and_a_single_task_do_not_wait(self):
+        expected = []
+
+        def expect(*calls):
+            expected.extend(calls)
+            self.assertEqual(self.await_calls(len(expected), "poll", "pause"), expected)
+
+        self.send(103)
+        self.worker()
+        expect("poll 100", "poll 3", "pause")
+        self.send(5)
+        self.allow("resume")
+        expect("poll 5", "pause")
+        self.allow("resume")
+        for _ in range(2):
+            self.send(1)
+            expect("poll 1")
+
+    def test_the_tasks_of_one_poll_save_their_start_markers_in_one_call(self):
+        self.send(3)
+        self.worker(concurrency=3)
+        self.await_run_count(3)
+        self.assertEqual(self.await_calls(2, "poll", "start"), ["poll 3", "start 3"])
+
+
 class QueueOrder(PrefetchCase):
     def order_with(self, strategy):
         """Returns the queue of each run."""
