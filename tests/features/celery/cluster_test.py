@@ -58,6 +58,38 @@ class Cluster(CeleryCase, TaskCluster):
             self.pass_seconds(3)  # the other task goes back
         self.assertIn("mail1", self.runs())
 
+    def check_partition_outage(self, *, starts_after_return):
+        """A prefetched task of the frozen partition goes back, which makes its queue next in line for a process."""
+        cluster = self.begin("--cluster.partitions", "apart", "--cluster.failover-after", "1m")
+        self.lead("a", "c")
+        self.use("a")
+        self.connect(f"penstock://127.0.0.1:{cluster.port('a', WEB)}", broker_transport_options={"lease_seconds": 30})
+        worker = self.worker("prefork", "-Q", "celery,apart")
+        unreported = shop.hold.apply_async(["unreported"], queue="apart")
+        self.await_runs("unreported")
+        returned = shop.record.apply_async(["returned"], queue="apart")
+        self.await_log(worker, f"{returned.id}] received")
+        if starts_after_return:
+            until("the task is back", lambda: self.state(self.task_of(returned)) == "available")
+
+        cluster.send("c", signal.SIGSTOP)
+        self.pass_seconds(2)  # the worker gives up a task that it still holds
+        self.allow("unreported")
+        for name in ("first", "second"):
+            self.ends(self.task_of(shop.record.delay(name), queue="celery"), "completed")
+        self.assertEqual(self.runs(), ["unreported", "first", "second"])
+
+        cluster.send("c", signal.SIGCONT)
+        for result in (unreported, returned):
+            self.ends(self.task_of(result), "completed")
+        self.assertEqual(self.runs(), ["unreported", "first", "second", "returned"])
+
+    def test_a_worker_serves_one_partition_while_another_is_down(self):
+        self.check_partition_outage(starts_after_return=True)
+
+    def test_a_task_that_cannot_go_back_to_its_partition_does_not_block_another(self):
+        self.check_partition_outage(starts_after_return=False)
+
     def test_no_task_is_lost_when_workers_and_leaders_are_killed(self):
         cluster = self.begin()
         self.connect_to_all(task_ignore_result=True)
