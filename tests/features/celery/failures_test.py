@@ -109,7 +109,27 @@ class Pool:
         self.assertEqual(sorted(self.runs()), ["prefetched0", "prefetched1", "running"])
 
 
-class Prefork(Pool, CeleryCase):
+class ConcurrentPool(Pool):
+    """The cases for the pools whose consumer runs while a task does."""
+
+    def test_running_tasks_keep_their_leases_and_slots_when_the_consumer_restarts(self):
+        imports = ["keep_prefetched", "consumer_restart"]
+        worker = self.worker(self.pool, concurrency=2, imports=imports, worker_disable_prefetch=True)
+        early, late = shop.hold.delay("early"), shop.hold_late.delay("late")
+        self.await_runs("early", "late")
+        self.app.control.broadcast("restart_consumer")
+        until("the consumer has restarted", lambda: worker.log().count("Connected to penstock") == 2)
+        waiting = shop.record.delay("waiting")
+        self.outlast_lease()
+        states = [self.state(self.task_of(result)) for result in (early, late, waiting)]
+        self.assertEqual(states, ["running", "running", "available"])
+        self.allow("early", "late")
+        for result in (early, late, waiting):
+            self.assert_ran_once(result)
+        self.assertCountEqual(self.runs(), ["early", "late", "waiting"])
+
+
+class Prefork(ConcurrentPool, CeleryCase):
     pool = "prefork"
 
     def test_lost_responses(self):
@@ -236,11 +256,11 @@ class Prefork(Pool, CeleryCase):
         self.assertEqual(self.state(self.task_of(late)), "available")
 
 
-class Threads(Pool, CeleryCase):
+class Threads(ConcurrentPool, CeleryCase):
     pool = "threads"
 
 
-class Gevent(Pool, CeleryCase):
+class Gevent(ConcurrentPool, CeleryCase):
     pool = "gevent"
 
 

@@ -1,4 +1,8 @@
-"""Handles the tasks that are on their way to a prefork process when the worker shuts down."""
+"""Handles the tasks that are on their way to a prefork process when the worker shuts down.
+
+Without `_close` and `_stop`, the worker hangs, as it does on Redis. But here the task already has its start marker, so
+killing that worker would make the task dead although it never ran.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +42,9 @@ def _flush(pool: Any) -> None:
     """A flush discards every job whose acceptance the pool has not read yet.
 
     A process that has the job runs it anyway. Without its outcome, the task would return to its queue and run again.
+    Celery 5.4 and 5.5 also forget the running jobs, whose tasks would then keep their leases and slots indefinitely.
     """
-    kept = _jobs_in_transit(pool)
+    kept = _jobs_in_transit(pool) + [job for job in list(pool._cache.values()) if job._accepted and _is_tracked(job)]
     for job in kept:
         job.discard = lambda: None
     try:
@@ -47,6 +52,8 @@ def _flush(pool: Any) -> None:
     finally:
         for job in kept:
             del job.discard
+            if not job.ready():
+                pool._cache[job._job] = job
 
 
 def _partly_written(pool: Any) -> list[Any]:
