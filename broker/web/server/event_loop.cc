@@ -22,10 +22,14 @@ EventLoop::~EventLoop() {
 }
 
 bool EventLoop::Post(std::function<void()> work) {
-  MutexLock lock(mu_);
-  if (closed_) return false;
-  if (posted_.empty()) eventfd_write(wake_, 1);
-  posted_.push_back(std::move(work));
+  {
+    MutexLock lock(mu_);
+    if (closed_) return false;
+    posted_.push_back(std::move(work));
+    if (posted_.size() > 1) return true;
+  }
+  // Outside the lock, or the loop would wake only to wait for it.
+  eventfd_write(wake_, 1);
   return true;
 }
 

@@ -65,7 +65,8 @@ class WebConnection::Current final : public Exchange {
   explicit Current(WebConnection* its_connection)
       : connection(its_connection), loop_(connection->port_.loop), socket_(connection->fd_) {}
 
-  bool Post(std::function<void()> work) override { return loop_->Post(std::move(work)); }
+  // The copy keeps the loop alive if the work drops the last reference to this exchange.
+  bool Post(std::function<void()> work) override { return std::shared_ptr(loop_)->Post(std::move(work)); }
   void Defer(std::function<void()> work) override {
     connection == nullptr ? work() : connection->port_.deferred.push_back(std::move(work));
   }
@@ -176,7 +177,7 @@ class WebConnection::Current final : public Exchange {
   }
   // Not within a call of the library's, unless the server has stopped.
   void Soon(const std::function<void()>& work) {
-    if (!loop_->Post(work)) work();
+    if (!Post(work)) work();
   }
   bool Append(const std::string& part, Stage next) {
     if (connection == nullptr || (stage != Stage::kHandled && stage != Stage::kStreaming)) return false;
