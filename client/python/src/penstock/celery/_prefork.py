@@ -6,7 +6,9 @@ killing that worker would make the task dead although it never ran.
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import select
 from typing import Any
 
 from celery.concurrency.asynpool import AsynPool
@@ -34,8 +36,19 @@ def _stop(task_pool: Any) -> None:
 def _close(pool: Any) -> None:
     """A closed pool abandons a partly written job, whose process then never exits."""
     for job in _partly_written(pool):
-        pool._flush_writer(job._write_to, job._writer())
+        _finish_write(pool, job._write_to, job._writer())
     type(pool).close(pool)
+
+
+def _finish_write(pool: Any, process: Any, writer: Any) -> None:
+    """Like the pool's `_flush_writer`, which in Celery 5.4 never notices that the pipe has room."""
+    poll = select.poll()
+    poll.register(process.inqW_fd, select.POLLOUT)
+    with contextlib.suppress(StopIteration, OSError, EOFError):
+        while process._is_alive():
+            if poll.poll(500):
+                next(writer)
+    pool._active_writers.discard(writer)
 
 
 def _flush(pool: Any) -> None:
