@@ -223,6 +223,7 @@ uint32_t Deliverer::Deliver(Lane* lane, const Head& head, Session* session, Sess
   for (uint32_t tries = 0; given < count && tries < kTries && !full() && !others; ++tries) {
     // An expired or unreadable task is taken out of the way and not counted.
     given += DeliverNext(lane, head, session, message, count - given, &others);
+    if (head.until != kNever && given < count && OldestOf(lane).since > head.until) break;
   }
   if (const uint32_t charged = std::exchange(charged_, 0); charged > 0) ready_.Charge(lane, charged, expected_);
   return given;

@@ -28,7 +28,8 @@ class Deliverer {
   struct Head {
     TypeId type;
     uint8_t priority = 0;
-    Time since = 0;  // since when it has been available
+    Time since = 0;       // since when it has been available
+    Time until = kNever;  // Deliver stops at a further task that became available after this
   };
   // nullopt: nothing of the lane may go now.
   std::optional<Head> HeadOf(Lane* lane);

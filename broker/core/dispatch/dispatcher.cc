@@ -479,6 +479,23 @@ uint32_t Dispatcher::ResumeTurn(Lane** lane) {
   return cut.left;
 }
 
+Time Dispatcher::NextOldestSince(const Session& session, const Share& share, const Lane& lane) const {
+  if (lane.key.fifo) return kNever;
+  Time since = kNever;
+  lane.ready->lanes.ForEach([&](const std::pair<Time, LaneId>& entry) {
+    if (entry.second == lane.id) return true;
+    if (ReadyIndex::Compete(lane, *context_.state.FindLane(entry.second))) since = entry.first;
+    return false;
+  });
+  const LaneClass& own = *lane.ready->owner;
+  const Lane* other = share.FindLane([&](const LaneClass& lane_class) {
+    return &lane_class == &own ? nullptr : FirstTaken(session, session.tier, lane_class);
+  });
+  const bool competes =
+      other != nullptr && ReadyIndex::Compete(lane, *other) && other->ready->owner->precedence >= own.precedence;
+  return competes ? std::min(since, other->ready_since) : since;
+}
+
 bool Dispatcher::ServeOne(Subscription* subscription) {
   // By position: a session that takes nothing of what is ready is passed over, not served.
   for (const Taker& taker : subscription->takers) {
@@ -513,7 +530,8 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
       reservations_.Release(reservations_.HolderOf(lane_class.queue, lane_class.type));
     }
     const Deliverer::Head head{lane_class.type, static_cast<uint8_t>(kUrgencies - 1 - lane_class.urgency),
-                               lane->ready_since};
+                               lane->ready_since,
+                               turn.overtaken == nullptr ? NextOldestSince(*session, *choice.share, *lane) : kNever};
     uint64_t count = std::min<uint64_t>(session->credit, std::min(kChunk, turn.max_tasks));
     if (tier == 0) count = std::min<uint64_t>(count, session->concurrency - running);
     // Few tasks are shared among those who could take them: the free, or, when there are none, those who prefetch.

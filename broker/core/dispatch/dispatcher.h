@@ -197,6 +197,8 @@ class Dispatcher : public SessionObserver {
   Lane* FirstTaken(const Session& session, int tier, const LaneClass& lane_class) const;
   // The same for a share. The lane may be one that needs a free slot, which the session then has to wait for.
   Lane* FirstTaken(const Session& session, const Share& share) const;
+  // Since when the lane that would follow `lane` in its group has been ready, or kNever.
+  Time NextOldestSince(const Session& session, const Share& share, const Lane& lane) const;
   // The next lane at a priority that throttles let go; those that they do not wait, out of the way.
   Choice FirstOpen(Subscription* subscription, int urgency, ReadyIndex::Choose choose);
   // True: a throttle or pause applies to the ready lane, which now waits for it.

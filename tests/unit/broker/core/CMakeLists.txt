@@ -1,7 +1,7 @@
 penstock_test(core_test
   SOURCES core_life_test.cc group_share_test.cc key_order_test.cc newer_records_test.cc oldest_age_test.cc random_core_test.cc
           chosen_settings_test.cc idle_test.cc shared_coolings_test.cc
-          producers_test.cc quarantine_test.cc quota_reserve_test.cc
+          producers_test.cc quarantine_test.cc quota_reserve_test.cc type_order_test.cc
   DEPENDS penstock_test_core
   LABELS quick)
 
