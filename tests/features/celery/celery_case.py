@@ -1,6 +1,7 @@
 """Runs the application of shop.py in real Celery processes."""
 
 import contextlib
+import gc
 import json
 import os
 import signal
@@ -37,6 +38,8 @@ class CeleryCase(TaskCase):
         command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--logfile", log, "--save", ""]
         command += ["--dir", directory, "--appendonly", "yes", "--appendfsync", appendfsync]
         self.addCleanup(self.enterContext(subprocess.Popen(command)).terminate)
+        # A result unsubscribes when it is collected. It would keep retrying against a stopped Redis.
+        self.addCleanup(gc.collect)
         until(lambda: "Ready to accept" in log.read_text())
         return f"redis://127.0.0.1:{port}"
 
