@@ -73,10 +73,13 @@ class Cluster(CeleryCase, TaskCluster):
             until("the task is back", lambda: self.state(self.task_of(returned)) == "available")
 
         cluster.send("c", signal.SIGSTOP)
-        self.pass_seconds(2)  # the worker gives up a task that it still holds
+        # This ends the long poll of the other partition, after which the worker reviews the tasks that it holds.
+        first = shop.record.delay("first")
+        inspect = self.app.control.inspect(limit=1, timeout=LIMIT)
+        until("the worker has given up the task", lambda: returned.id not in str(inspect.reserved()))
         self.allow("unreported")
-        for name in ("first", "second"):
-            self.ends(self.task_of(shop.record.delay(name), queue="celery"), "completed")
+        self.ends(self.task_of(first, queue="celery"), "completed")
+        self.ends(self.task_of(shop.record.delay("second"), queue="celery"), "completed")
         self.assertEqual(self.runs(), ["unreported", "first", "second"])
 
         cluster.send("c", signal.SIGCONT)
