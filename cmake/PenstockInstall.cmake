@@ -88,7 +88,7 @@ endif()
 
 # Their configuration to start from, users and units.
 install(FILES deploy/broker.yaml DESTINATION ${CMAKE_INSTALL_DATADIR}/penstock COMPONENT broker)
-install(PROGRAMS deploy/offsite/penstock-offsite DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT broker)
+install(PROGRAMS deploy/helm/penstock/files/penstock-offsite DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT broker)
 set(penstock_daemons broker worker)
 if(penstock_build_relay)
   list(APPEND penstock_daemons relay)

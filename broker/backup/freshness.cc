@@ -62,7 +62,7 @@ Freshness ReadFreshness(const std::string& backup_dir, absl::Duration max_age,
     freshness.newest_name = newest.name;
     freshness.abandoned = standing == Standing::kAbandoned;
   }
-  // Written by deploy/offsite/penstock-offsite.
+  // Written by penstock-offsite.
   if (const std::string record = backup_dir + "/.offsite"; FileExists(record).value_or(false)) {
     const Fields copy = ParseFields(ReadWholeFile(record).value_or(""));
     if (judge(TextOf(copy, "name")) != Standing::kAbandoned) {

@@ -25,7 +25,7 @@ class OffsiteCase(PartitionedCase):
     def process_options(self, **variables):
         folder = self.cluster.folder
         environment = {
-            "PATH": f"{folder}/bin:{ROOT}/deploy/offsite:{BIN}:{os.environ['PATH']}",
+            "PATH": f"{folder}/bin:{ROOT}/deploy/helm/penstock/files:{BIN}:{os.environ['PATH']}",
             "HOME": str(folder),
             "TMPDIR": str(folder),
             "RCLONE_CONFIG": str(folder / "rclone.conf"),

@@ -3,7 +3,7 @@
 
 // A recovery to an earlier commit forks the history of a store. The commits after the fork are abandoned, and their
 // numbers are used again. The file FORK.EPOCH records a fork: in the restored data directory, and in the backup sets of
-// the brokers that run on its history. deploy/offsite/penstock-offsite reads these files too.
+// the brokers that run on its history. penstock-offsite reads these files too.
 
 #include <cstdint>
 #include <string>

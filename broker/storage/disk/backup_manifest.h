@@ -2,7 +2,7 @@
 #define PENSTOCK_BROKER_STORAGE_DISK_BACKUP_MANIFEST_H_
 
 // A manifest lists the parts and files of a complete backup, and is written after all of them. It is stored in the
-// backup set of partition 0, as manifests/ID. deploy/offsite/penstock-offsite reads it too.
+// backup set of partition 0, as manifests/ID. penstock-offsite reads it too.
 
 #include <cstddef>
 #include <cstdint>

@@ -115,7 +115,7 @@ def _copy_documents(directory: Path) -> None:
     share = directory / "share/penstock"
     copy(SOURCE / "deploy/packaging/bundle-readme.md", directory / "README.md")
     copy(SOURCE / "deploy/broker.yaml", share / "broker.yaml")
-    copy(SOURCE / "deploy/offsite/penstock-offsite", share / "penstock-offsite", 0o755)
+    copy(SOURCE / "deploy/helm/penstock/files/penstock-offsite", share / "penstock-offsite", 0o755)
     worker = (SOURCE / "deploy/worker.yaml").read_text(encoding="utf-8")
     write(share / "worker.yaml", worker.replace(f"/usr/{PLUGINS}/", ""))
     for proto in SOURCE.glob("proto/penstock/v1/*.proto"):

@@ -212,10 +212,10 @@ class Values(unittest.TestCase):
         for items in ((), ("cluster", "workers", "relay", "backup.enabled=true"), (*EVERYTHING, "extras")):
             self.assertEqual(render(*items, chart=chart), render(*items))
 
-    def test_the_off_site_script_is_current(self) -> None:
+    def test_the_config_map_has_the_off_site_script(self) -> None:
         script = render("offsite")["ConfigMap/penstock-offsite"]["data"]["penstock-offsite"]
-        original = (ROOT / "deploy/offsite/penstock-offsite").read_text()
-        self.assertEqual(script.strip(), original.strip(), "copy the script to the chart's files/")
+        original = (CHART / "files/penstock-offsite").read_text()
+        self.assertEqual(script.strip(), original.strip())
 
     def test_off_site_pruning_can_be_disabled(self) -> None:
         pod = pod_templates(render("offsite", "backup.offsite.keep=0"))["CronJob/penstock-offsite"]["spec"]
