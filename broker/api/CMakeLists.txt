@@ -110,7 +110,6 @@ penstock_library(penstock_api
     uids/uid_service.cc
   UNIT
     admin/queue_feed.cc
-    admin/queue_history.cc
     admin/rate_meter.cc
     stats/backlogs.cc
     stats/interval.cc

@@ -43,9 +43,7 @@ absl::Status ApiContext::Read(std::function<void(std::unique_ptr<TaskReader> rea
 }
 
 void Api::OnQueueChanges(const std::vector<QueueSample>& changes) {
-  const Now now = context.clock.Read();
-  rates.Sample(changes, now);
-  history.Sample(changes, now, context.door.WallOffset());
+  rates.Sample(changes, context.clock.Read());
   recorder->Observe(changes);
 }
 

@@ -12,7 +12,6 @@
 #include "broker/api/admin/backup_door.h"
 #include "broker/api/admin/cluster_door.h"
 #include "broker/api/admin/queue_feed.h"
-#include "broker/api/admin/queue_history.h"
 #include "broker/api/admin/rate_meter.h"
 #include "broker/api/admin/status_feed.h"
 #include "broker/api/api_context.h"
@@ -72,7 +71,7 @@ class Api {
   // All references outlive it.
   Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const BrokerFacts& facts, const Clock& clock);
 
-  // Shows the status to the rate meter and the history, and lets go of what is too old. The server calls it once a
+  // Shows the status to the rate meter and the recorder, and lets go of what is too old. The server calls it once a
   // second.
   void Housekeep();
   // Ends the streams and waits of callers whose rights have changed or ended. `now` is the machine's time.
@@ -108,7 +107,6 @@ class Api {
   PolicyAudit policy_audit;
   SigningKey signing_key;
   RateMeter rates;
-  QueueHistory history;
   const std::shared_ptr<stats::Recorder> recorder;
   const std::shared_ptr<broadcast::Channels> broadcasts;
   StatusFeed status;

@@ -220,21 +220,6 @@ TEST(MergingTest, OwnViewLacksNoPartition) {
   EXPECT_TRUE(absl::IsUnavailable(Merge(request, answers, ThreePartitions(), &merged)));
 }
 
-TEST(MergingTest, NewestPointOfTheHistoryWaitsForAllPartitions) {
-  v1::GetQueueHistoryResponse behind;
-  v1::QueuePoint& point = *behind.add_points();
-  point.set_number(7);
-  point.set_available(1);
-  v1::GetQueueHistoryResponse ahead = behind;
-  ahead.add_points()->set_number(8);
-  v1::GetQueueHistoryResponse merged;
-  ASSERT_TRUE(Merge(v1::GetQueueHistoryRequest(), {Answered(ahead), Answered(behind), Answered(ahead)},
-                    ThreePartitions(), &merged)
-                  .ok());
-  ASSERT_EQ(merged.points_size(), 1);
-  EXPECT_EQ(merged.points(0).available(), 3);
-}
-
 TEST(BalanceTest, LeadersSpreadFromAnyStartAndThenRest) {
   const std::vector<std::string> brokers = {"a", "b", "c", "d"};
   std::mt19937 random(1);

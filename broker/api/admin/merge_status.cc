@@ -225,28 +225,4 @@ absl::Status MergeCluster(const v1::GetClusterRequest& request, const PartAnswer
   return absl::OkStatus();
 }
 
-// Points are numbered by the wall clock. One that a partition has not made yet would be sent incomplete, and once only.
-absl::Status MergeHistory(const v1::GetQueueHistoryRequest&, const PartAnswers& answers, const ApiLimits&,
-                          v1::GetQueueHistoryResponse* out) {
-  RETURN_IF_ERROR(AllAnswered(answers));
-  std::map<uint64_t, v1::QueuePoint> sums;
-  std::map<uint64_t, size_t> counts;
-  for (const PartAnswer& answer : answers) {
-    for (const v1::QueuePoint& point : ResponseOf<v1::GetQueueHistoryResponse>(answer).points()) {
-      v1::QueuePoint& sum = sums[point.number()];
-      ++counts[point.number()];
-      sum.set_number(point.number());
-      *sum.mutable_time() = point.time();
-      sum.set_available(sum.available() + point.available());
-      sum.set_oldest_seconds(std::max(sum.oldest_seconds(), point.oldest_seconds()));
-      sum.set_enqueue_rate(sum.enqueue_rate() + point.enqueue_rate());
-      sum.set_finish_rate(sum.finish_rate() + point.finish_rate());
-      sum.set_fail_rate(sum.fail_rate() + point.fail_rate());
-    }
-  }
-  if (!counts.empty() && counts.rbegin()->second < answers.size()) sums.erase(counts.rbegin()->first);
-  for (const auto& [number, sum] : sums) *out->add_points() = sum;
-  return absl::OkStatus();
-}
-
 }  // namespace penstock::broker

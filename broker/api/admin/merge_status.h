@@ -15,9 +15,6 @@ absl::Status MergeStatus(const v1::GetStatusRequest& request, const PartAnswers&
 absl::Status MergeCluster(const v1::GetClusterRequest& request, const PartAnswers& answers, const ApiLimits& limits,
                           v1::GetClusterResponse* out);
 
-absl::Status MergeHistory(const v1::GetQueueHistoryRequest& request, const PartAnswers& answers,
-                          const ApiLimits& limits, v1::GetQueueHistoryResponse* out);
-
 }  // namespace penstock::broker
 
 #endif  // PENSTOCK_BROKER_API_ADMIN_MERGE_STATUS_H_

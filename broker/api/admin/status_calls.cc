@@ -121,25 +121,6 @@ void GetStatus(Api& api, const v1::GetStatusRequest& request, v1::GetStatusRespo
   max_age == 0 ? api.status.Get(show) : api.status.GetRecent(ToDuration(max_age), ElapsedNow(), show);
 }
 
-void GetQueueHistory(Api& api, const v1::GetQueueHistoryRequest& request, v1::GetQueueHistoryResponse* response,
-                     Call& call) {
-  const std::string& name = request.queue();
-  if (const absl::Status named = CheckName(FieldPath("queue"), name, api.context.limits.name);
-      !name.empty() && !named.ok()) {
-    return call.End(named);
-  }
-  const std::shared_ptr<const Pass> pass = call.pass();
-  const auto wanted = [&](std::string_view queue) {
-    return name.empty() ? Allows(pass.get(), Right::kRead, queue) : queue == name;
-  };
-  if (wanted(kAllQueues)) {
-    api.history.ShowAll(request.after_number(), api.context.clock.Read(), response);
-  } else {
-    api.history.Show(wanted, request.after_number(), api.context.clock.Read(), response);
-  }
-  call.End(absl::OkStatus());
-}
-
 void GetLimits(Api& api, const v1::GetLimitsRequest&, v1::GetLimitsResponse* response, Call& call) {
   *response = api.limits_shown;
   call.End(absl::OkStatus());
@@ -174,10 +155,6 @@ void GetProtocol(Api& api, const v1::GetProtocolRequest&, v1::GetProtocolRespons
 
 void ClaimNoRights(const v1::GetProtocolRequest&, Claim* claim) { claim->rights.clear(); }
 
-void ClaimGetQueueHistory(const v1::GetQueueHistoryRequest& request, Claim* claim) {
-  if (!request.queue().empty()) claim->queues = {request.queue()};
-}
-
 Method ProtocolMethod() {
   Method method = Unary<v1::GetProtocolRequest, v1::GetProtocolResponse>(
       kAsks, Right::kRead, scope::Of<ClaimNoRights, ScopeRule::Visibility::kNoQueueData>(), route::ThisBroker(),
@@ -192,9 +169,6 @@ std::vector<Method> StatusMethods() {
   return {
       Unary<v1::GetStatusRequest, v1::GetStatusResponse>(kAsks, Right::kRead, scope::AnyQueueFilteredByHandler(),
                                                          route::StatusFanOut<MergeStatus>(), GetStatus),
-      Unary<v1::GetQueueHistoryRequest, v1::GetQueueHistoryResponse>(
-          kAsks, Right::kRead, scope::Of<ClaimGetQueueHistory, ScopeRule::Visibility::kFilteredByHandler>(),
-          route::ByQueueOrFanOut<MergeHistory>(), GetQueueHistory),
       Unary<v1::GetLimitsRequest, v1::GetLimitsResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
                                                          route::AnyPartition(), GetLimits),
       ProtocolMethod(),

@@ -69,7 +69,6 @@ NEEDS = {
     "ExplainTask": ("read", "its", TASK),
     "SubscribeTasks": ("read", "its", IN_QUEUE),
     "GetQueue": ("read", "its", QUEUE),
-    "GetQueueHistory": ("read", "its", IN_QUEUE),
     "GetStats": ("read", "its", IN_QUEUE),
     "GetDemand": ("read", "its", {"queues": ["mail-a"]}),
     "ListKeys": ("read", "its", IN_QUEUE),

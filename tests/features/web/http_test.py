@@ -188,20 +188,13 @@ class Connect(SharedBroker):
         probes.request("GET", "/")
         self.assertIn(f"http://127.0.0.1:{self.b.web_port}/", probes.getresponse().read().decode())
 
-    def test_history_and_last_errors(self):
+    def test_last_errors(self):
         self.b.enqueue(self.queue)
         self.b.enqueue(self.queue)
         self.b.finish(self.queue, {"failed": {"reject": True, "error": {"type": "smtp", "message": "550"}}})
         listed = self.b.web("ListTasks", {"filter": {"queue": self.queue}, "includeLastError": True})["tasks"]
         self.assertEqual(
             [task["lastError"] for task in listed if "lastError" in task], [{"type": "smtp", "message": "550"}]
-        )
-        self.b.advance(10)
-        until(
-            lambda: any(
-                point.get("available") == 1
-                for point in self.b.web("GetQueueHistory", {"queue": self.queue}).get("points", [])
-            )
         )
 
 

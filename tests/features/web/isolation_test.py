@@ -27,7 +27,6 @@ READ_METHODS = sorted(
 WIDER = {
     "SearchTasks": [{}, {"countOnly": True}, {"filter": {"worker": "shared"}}],
     "GetStats": [{}],
-    "GetQueueHistory": [{}],
     "GetQueue": [{"name": "mail-a", "includeGroups": True}],
     "GetStatus": [{"maxQueues": 1000, "maxWorkers": 1000, "maxAge": "5s"}],
     "ExplainTask": [{"taskId": "WAITING"}],

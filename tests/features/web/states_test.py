@@ -25,7 +25,7 @@ class States(Case):
     def assert_shows(self, broker, done):
         self.assertEqual(broker.web("GetStatus", {"maxAge": "1s"})["queues"][0]["name"], "q")
         self.assertEqual(broker.http("GET", f"/tasks/{done}/result").body, b"report")
-        for method in ("GetQueueHistory", "GetStats", "GetCaller", "ListAuditEntries"):
+        for method in ("GetStats", "GetCaller", "ListAuditEntries"):
             broker.web(method)
 
     def test_with_too_little_disk_space_an_operator_can_look_and_make_room(self):

@@ -234,9 +234,6 @@ void Send(Owned<v1::CreateResultLinkRequest> request, ApiWorld&) {
   (void)TaskOf(*request);
   CheckWhetherRefused(ToLinkLifetime(*request).status());
 }
-void Send(Owned<v1::GetQueueHistoryRequest> request, ApiWorld&) {
-  CheckWhetherRefused(CheckName(FieldPath("queue"), request->queue(), kLimits.name));
-}
 void Send(Owned<v1::CheckAccessRequest> request, ApiWorld&) {
   const AccessPolicy policy({{{"ann"}, {"*a*-*"}, Rights::All()}}, {});
   v1::CheckAccessResponse response;
@@ -274,41 +271,23 @@ constexpr CustomCheck Of() {
 
 // Streams, and methods that are checked beyond their first command. Every other method goes through RunHandler.
 constexpr CustomCheck kCustomChecks[] = {
-    Of<v1::SubscribeTasksRequest>(),
-    Of<v1::EnqueueRequest>(),
-    Of<v1::EnqueueManyRequest>(),
-    Of<v1::EnqueueStreamRequest>(),
-    Of<v1::GetTaskRequest>(),
-    Of<v1::ListTaskLogLinesRequest>(),
-    Of<v1::WatchTaskRequest>(),
-    Of<v1::StreamOutputRequest>(),
-    Of<v1::WaitTaskRequest>(),
-    Of<v1::UpdateTaskRequest>(),
-    Of<v1::RerunTaskRequest>(),
-    Of<v1::ListTasksRequest>(),
-    Of<v1::GetStatusRequest>(),
-    Of<v1::PreviewScheduleRequest>(),
-    Of<v1::GetClusterRequest>(),
-    Of<v1::BeginClusterRequest>(),
-    Of<v1::HandOverClusterRequest>(),
-    Of<v1::ForgetBrokerRequest>(),
-    Of<v1::LowerCopiesRequest>(),
-    Of<v1::CheckPartitionsRequest>(),
-    Of<v1::DrainBrokerRequest>(),
-    Of<v1::DeleteMisplacedQueueRequest>(),
-    Of<v1::CreateBackupRequest>(),
-    Of<v1::ListBackupsRequest>(),
-    Of<v1::VerifyBackupRequest>(),
-    Of<v1::DeleteBackupRequest>(),
-    Of<v1::StartBulkJobRequest>(),
-    Of<v1::GetBulkJobRequest>(),
-    Of<v1::StopBulkJobRequest>(),
-    Of<v1::CreateResultLinkRequest>(),
-    Of<v1::GetQueueHistoryRequest>(),
-    Of<v1::CheckAccessRequest>(),
-    Of<v1::ListAuditEntriesRequest>(),
-    Of<v1::FollowAuditRequest>(),
-    Of<v1::WorkRequest>(),
+    Of<v1::SubscribeTasksRequest>(),  Of<v1::EnqueueRequest>(),
+    Of<v1::EnqueueManyRequest>(),     Of<v1::EnqueueStreamRequest>(),
+    Of<v1::GetTaskRequest>(),         Of<v1::ListTaskLogLinesRequest>(),
+    Of<v1::WatchTaskRequest>(),       Of<v1::StreamOutputRequest>(),
+    Of<v1::WaitTaskRequest>(),        Of<v1::UpdateTaskRequest>(),
+    Of<v1::RerunTaskRequest>(),       Of<v1::ListTasksRequest>(),
+    Of<v1::GetStatusRequest>(),       Of<v1::PreviewScheduleRequest>(),
+    Of<v1::GetClusterRequest>(),      Of<v1::BeginClusterRequest>(),
+    Of<v1::HandOverClusterRequest>(), Of<v1::ForgetBrokerRequest>(),
+    Of<v1::LowerCopiesRequest>(),     Of<v1::CheckPartitionsRequest>(),
+    Of<v1::DrainBrokerRequest>(),     Of<v1::DeleteMisplacedQueueRequest>(),
+    Of<v1::CreateBackupRequest>(),    Of<v1::ListBackupsRequest>(),
+    Of<v1::VerifyBackupRequest>(),    Of<v1::DeleteBackupRequest>(),
+    Of<v1::StartBulkJobRequest>(),    Of<v1::GetBulkJobRequest>(),
+    Of<v1::StopBulkJobRequest>(),     Of<v1::CreateResultLinkRequest>(),
+    Of<v1::CheckAccessRequest>(),     Of<v1::ListAuditEntriesRequest>(),
+    Of<v1::FollowAuditRequest>(),     Of<v1::WorkRequest>(),
 };
 
 void SendRequest(std::string_view part, ApiWorld& world) {

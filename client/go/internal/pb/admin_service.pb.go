@@ -222,7 +222,7 @@ func (x ReplicaCompaction_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaCompaction_State.Descriptor instead.
 func (ReplicaCompaction_State) EnumDescriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{62, 0}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{59, 0}
 }
 
 type QueueSettings struct {
@@ -2099,194 +2099,6 @@ func (x *BrokerStatus) GetOpenCircuits() uint64 {
 	return 0
 }
 
-type GetQueueHistoryRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	AfterNumber   uint64                 `protobuf:"varint,2,opt,name=after_number,json=afterNumber,proto3" json:"after_number,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GetQueueHistoryRequest) Reset() {
-	*x = GetQueueHistoryRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[17]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GetQueueHistoryRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GetQueueHistoryRequest) ProtoMessage() {}
-
-func (x *GetQueueHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[17]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GetQueueHistoryRequest.ProtoReflect.Descriptor instead.
-func (*GetQueueHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{17}
-}
-
-func (x *GetQueueHistoryRequest) GetQueue() string {
-	if x != nil {
-		return x.Queue
-	}
-	return ""
-}
-
-func (x *GetQueueHistoryRequest) GetAfterNumber() uint64 {
-	if x != nil {
-		return x.AfterNumber
-	}
-	return 0
-}
-
-type GetQueueHistoryResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Points        []*QueuePoint          `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *GetQueueHistoryResponse) Reset() {
-	*x = GetQueueHistoryResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[18]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *GetQueueHistoryResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*GetQueueHistoryResponse) ProtoMessage() {}
-
-func (x *GetQueueHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[18]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use GetQueueHistoryResponse.ProtoReflect.Descriptor instead.
-func (*GetQueueHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{18}
-}
-
-func (x *GetQueueHistoryResponse) GetPoints() []*QueuePoint {
-	if x != nil {
-		return x.Points
-	}
-	return nil
-}
-
-type QueuePoint struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Time          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
-	Available     float64                `protobuf:"fixed64,3,opt,name=available,proto3" json:"available,omitempty"`
-	OldestSeconds float64                `protobuf:"fixed64,4,opt,name=oldest_seconds,json=oldestSeconds,proto3" json:"oldest_seconds,omitempty"`
-	EnqueueRate   float64                `protobuf:"fixed64,5,opt,name=enqueue_rate,json=enqueueRate,proto3" json:"enqueue_rate,omitempty"`
-	FinishRate    float64                `protobuf:"fixed64,6,opt,name=finish_rate,json=finishRate,proto3" json:"finish_rate,omitempty"`
-	FailRate      float64                `protobuf:"fixed64,7,opt,name=fail_rate,json=failRate,proto3" json:"fail_rate,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *QueuePoint) Reset() {
-	*x = QueuePoint{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[19]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *QueuePoint) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*QueuePoint) ProtoMessage() {}
-
-func (x *QueuePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[19]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use QueuePoint.ProtoReflect.Descriptor instead.
-func (*QueuePoint) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{19}
-}
-
-func (x *QueuePoint) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-func (x *QueuePoint) GetTime() *timestamppb.Timestamp {
-	if x != nil {
-		return x.Time
-	}
-	return nil
-}
-
-func (x *QueuePoint) GetAvailable() float64 {
-	if x != nil {
-		return x.Available
-	}
-	return 0
-}
-
-func (x *QueuePoint) GetOldestSeconds() float64 {
-	if x != nil {
-		return x.OldestSeconds
-	}
-	return 0
-}
-
-func (x *QueuePoint) GetEnqueueRate() float64 {
-	if x != nil {
-		return x.EnqueueRate
-	}
-	return 0
-}
-
-func (x *QueuePoint) GetFinishRate() float64 {
-	if x != nil {
-		return x.FinishRate
-	}
-	return 0
-}
-
-func (x *QueuePoint) GetFailRate() float64 {
-	if x != nil {
-		return x.FailRate
-	}
-	return 0
-}
-
 type GetProtocolRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2295,7 +2107,7 @@ type GetProtocolRequest struct {
 
 func (x *GetProtocolRequest) Reset() {
 	*x = GetProtocolRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[20]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2307,7 +2119,7 @@ func (x *GetProtocolRequest) String() string {
 func (*GetProtocolRequest) ProtoMessage() {}
 
 func (x *GetProtocolRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[20]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2320,7 +2132,7 @@ func (x *GetProtocolRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProtocolRequest.ProtoReflect.Descriptor instead.
 func (*GetProtocolRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{20}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{17}
 }
 
 type GetProtocolResponse struct {
@@ -2332,7 +2144,7 @@ type GetProtocolResponse struct {
 
 func (x *GetProtocolResponse) Reset() {
 	*x = GetProtocolResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[21]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2156,7 @@ func (x *GetProtocolResponse) String() string {
 func (*GetProtocolResponse) ProtoMessage() {}
 
 func (x *GetProtocolResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[21]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2169,7 @@ func (x *GetProtocolResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetProtocolResponse.ProtoReflect.Descriptor instead.
 func (*GetProtocolResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{21}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetProtocolResponse) GetProtocol() uint32 {
@@ -2375,7 +2187,7 @@ type GetLimitsRequest struct {
 
 func (x *GetLimitsRequest) Reset() {
 	*x = GetLimitsRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[22]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2199,7 @@ func (x *GetLimitsRequest) String() string {
 func (*GetLimitsRequest) ProtoMessage() {}
 
 func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[22]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2212,7 @@ func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{22}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{19}
 }
 
 type GetLimitsResponse struct {
@@ -2412,7 +2224,7 @@ type GetLimitsResponse struct {
 
 func (x *GetLimitsResponse) Reset() {
 	*x = GetLimitsResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[23]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2236,7 @@ func (x *GetLimitsResponse) String() string {
 func (*GetLimitsResponse) ProtoMessage() {}
 
 func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[23]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2249,7 @@ func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{23}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetLimitsResponse) GetLimits() []*Limit {
@@ -2459,7 +2271,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[24]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2283,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[24]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2296,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{24}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Limit) GetOption() string {
@@ -2524,7 +2336,7 @@ type CreateQueueRequest struct {
 
 func (x *CreateQueueRequest) Reset() {
 	*x = CreateQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[25]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2348,7 @@ func (x *CreateQueueRequest) String() string {
 func (*CreateQueueRequest) ProtoMessage() {}
 
 func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[25]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2361,7 @@ func (x *CreateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueRequest.ProtoReflect.Descriptor instead.
 func (*CreateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{25}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateQueueRequest) GetQueue() *Queue {
@@ -2568,7 +2380,7 @@ type CreateQueueResponse struct {
 
 func (x *CreateQueueResponse) Reset() {
 	*x = CreateQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[26]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2392,7 @@ func (x *CreateQueueResponse) String() string {
 func (*CreateQueueResponse) ProtoMessage() {}
 
 func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[26]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2405,7 @@ func (x *CreateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateQueueResponse.ProtoReflect.Descriptor instead.
 func (*CreateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{26}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateQueueResponse) GetQueue() *Queue {
@@ -2613,7 +2425,7 @@ type GetQueueRequest struct {
 
 func (x *GetQueueRequest) Reset() {
 	*x = GetQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[27]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2625,7 +2437,7 @@ func (x *GetQueueRequest) String() string {
 func (*GetQueueRequest) ProtoMessage() {}
 
 func (x *GetQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[27]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2638,7 +2450,7 @@ func (x *GetQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{27}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetQueueRequest) GetName() string {
@@ -2665,7 +2477,7 @@ type GetQueueResponse struct {
 
 func (x *GetQueueResponse) Reset() {
 	*x = GetQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[28]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2489,7 @@ func (x *GetQueueResponse) String() string {
 func (*GetQueueResponse) ProtoMessage() {}
 
 func (x *GetQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[28]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2502,7 @@ func (x *GetQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{28}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetQueueResponse) GetQueue() *Queue {
@@ -2718,7 +2530,7 @@ type GroupStats struct {
 
 func (x *GroupStats) Reset() {
 	*x = GroupStats{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[29]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +2542,7 @@ func (x *GroupStats) String() string {
 func (*GroupStats) ProtoMessage() {}
 
 func (x *GroupStats) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[29]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +2555,7 @@ func (x *GroupStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStats.ProtoReflect.Descriptor instead.
 func (*GroupStats) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{29}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GroupStats) GetGroup() string {
@@ -2777,7 +2589,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[30]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2789,7 +2601,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[30]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2802,7 +2614,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{30}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListQueuesRequest) GetPageSize() int32 {
@@ -2829,7 +2641,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[31]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +2653,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[31]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +2666,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{31}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -2882,7 +2694,7 @@ type UpdateQueueRequest struct {
 
 func (x *UpdateQueueRequest) Reset() {
 	*x = UpdateQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[32]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +2706,7 @@ func (x *UpdateQueueRequest) String() string {
 func (*UpdateQueueRequest) ProtoMessage() {}
 
 func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[32]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +2719,7 @@ func (x *UpdateQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueRequest.ProtoReflect.Descriptor instead.
 func (*UpdateQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{32}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UpdateQueueRequest) GetQueue() *Queue {
@@ -2940,7 +2752,7 @@ type UpdateQueueResponse struct {
 
 func (x *UpdateQueueResponse) Reset() {
 	*x = UpdateQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[33]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2952,7 +2764,7 @@ func (x *UpdateQueueResponse) String() string {
 func (*UpdateQueueResponse) ProtoMessage() {}
 
 func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[33]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2965,7 +2777,7 @@ func (x *UpdateQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateQueueResponse.ProtoReflect.Descriptor instead.
 func (*UpdateQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{33}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *UpdateQueueResponse) GetQueue() *Queue {
@@ -2991,7 +2803,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[34]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +2815,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[34]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +2828,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{34}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PauseQueueRequest) GetName() string {
@@ -3097,7 +2909,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[35]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3109,7 +2921,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[35]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3122,7 +2934,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{35}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{32}
 }
 
 type ResumeQueueRequest struct {
@@ -3140,7 +2952,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[36]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3152,7 +2964,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[36]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3165,7 +2977,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{36}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResumeQueueRequest) GetName() string {
@@ -3239,7 +3051,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[37]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3063,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[37]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3076,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{37}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{34}
 }
 
 type DrainQueueRequest struct {
@@ -3276,7 +3088,7 @@ type DrainQueueRequest struct {
 
 func (x *DrainQueueRequest) Reset() {
 	*x = DrainQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[38]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3288,7 +3100,7 @@ func (x *DrainQueueRequest) String() string {
 func (*DrainQueueRequest) ProtoMessage() {}
 
 func (x *DrainQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[38]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3301,7 +3113,7 @@ func (x *DrainQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueueRequest.ProtoReflect.Descriptor instead.
 func (*DrainQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{38}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DrainQueueRequest) GetName() string {
@@ -3319,7 +3131,7 @@ type DrainQueueResponse struct {
 
 func (x *DrainQueueResponse) Reset() {
 	*x = DrainQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[39]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3143,7 @@ func (x *DrainQueueResponse) String() string {
 func (*DrainQueueResponse) ProtoMessage() {}
 
 func (x *DrainQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[39]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3156,7 @@ func (x *DrainQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueueResponse.ProtoReflect.Descriptor instead.
 func (*DrainQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{39}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{36}
 }
 
 type PurgeQueueRequest struct {
@@ -3356,7 +3168,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[40]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3368,7 +3180,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[40]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3381,7 +3193,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{40}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PurgeQueueRequest) GetName() string {
@@ -3400,7 +3212,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[41]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3224,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[41]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3237,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{41}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -3445,7 +3257,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[42]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3269,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[42]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3282,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{42}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteQueueRequest) GetName() string {
@@ -3495,7 +3307,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[43]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3319,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[43]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3332,7 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{43}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{40}
 }
 
 type ListWorkersRequest struct {
@@ -3533,7 +3345,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[44]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3357,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[44]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3370,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{44}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListWorkersRequest) GetPageSize() int32 {
@@ -3585,7 +3397,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[45]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3409,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[45]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3422,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{45}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -3636,7 +3448,7 @@ type DrainWorkerRequest struct {
 
 func (x *DrainWorkerRequest) Reset() {
 	*x = DrainWorkerRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[46]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3648,7 +3460,7 @@ func (x *DrainWorkerRequest) String() string {
 func (*DrainWorkerRequest) ProtoMessage() {}
 
 func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[46]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3661,7 +3473,7 @@ func (x *DrainWorkerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerRequest.ProtoReflect.Descriptor instead.
 func (*DrainWorkerRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{46}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DrainWorkerRequest) GetWorker() string {
@@ -3679,7 +3491,7 @@ type DrainWorkerResponse struct {
 
 func (x *DrainWorkerResponse) Reset() {
 	*x = DrainWorkerResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[47]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3503,7 @@ func (x *DrainWorkerResponse) String() string {
 func (*DrainWorkerResponse) ProtoMessage() {}
 
 func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[47]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3516,7 @@ func (x *DrainWorkerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorkerResponse.ProtoReflect.Descriptor instead.
 func (*DrainWorkerResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{47}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{44}
 }
 
 type RedriveDeadTasksRequest struct {
@@ -3718,7 +3530,7 @@ type RedriveDeadTasksRequest struct {
 
 func (x *RedriveDeadTasksRequest) Reset() {
 	*x = RedriveDeadTasksRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[48]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3730,7 +3542,7 @@ func (x *RedriveDeadTasksRequest) String() string {
 func (*RedriveDeadTasksRequest) ProtoMessage() {}
 
 func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[48]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3743,7 +3555,7 @@ func (x *RedriveDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{48}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RedriveDeadTasksRequest) GetQueue() string {
@@ -3781,7 +3593,7 @@ type RedriveDeadTasksResponse struct {
 
 func (x *RedriveDeadTasksResponse) Reset() {
 	*x = RedriveDeadTasksResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[49]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3793,7 +3605,7 @@ func (x *RedriveDeadTasksResponse) String() string {
 func (*RedriveDeadTasksResponse) ProtoMessage() {}
 
 func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[49]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3806,7 +3618,7 @@ func (x *RedriveDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{49}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RedriveDeadTasksResponse) GetRedriven() uint64 {
@@ -3862,7 +3674,7 @@ type PurgeDeadTasksRequest struct {
 
 func (x *PurgeDeadTasksRequest) Reset() {
 	*x = PurgeDeadTasksRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[50]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3874,7 +3686,7 @@ func (x *PurgeDeadTasksRequest) String() string {
 func (*PurgeDeadTasksRequest) ProtoMessage() {}
 
 func (x *PurgeDeadTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[50]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3887,7 +3699,7 @@ func (x *PurgeDeadTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadTasksRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadTasksRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{50}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PurgeDeadTasksRequest) GetQueue() string {
@@ -3922,7 +3734,7 @@ type PurgeDeadTasksResponse struct {
 
 func (x *PurgeDeadTasksResponse) Reset() {
 	*x = PurgeDeadTasksResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[51]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3934,7 +3746,7 @@ func (x *PurgeDeadTasksResponse) String() string {
 func (*PurgeDeadTasksResponse) ProtoMessage() {}
 
 func (x *PurgeDeadTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[51]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3947,7 +3759,7 @@ func (x *PurgeDeadTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadTasksResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadTasksResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{51}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PurgeDeadTasksResponse) GetPurged() uint64 {
@@ -3993,7 +3805,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[52]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4005,7 +3817,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[52]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4018,7 +3830,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{52}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Backup) GetBackupId() uint32 {
@@ -4129,7 +3941,7 @@ type BackupProgress struct {
 
 func (x *BackupProgress) Reset() {
 	*x = BackupProgress{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[53]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4141,7 +3953,7 @@ func (x *BackupProgress) String() string {
 func (*BackupProgress) ProtoMessage() {}
 
 func (x *BackupProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[53]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4154,7 +3966,7 @@ func (x *BackupProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupProgress.ProtoReflect.Descriptor instead.
 func (*BackupProgress) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{53}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BackupProgress) GetCopiedBytes() uint64 {
@@ -4184,7 +3996,7 @@ type CreateBackupRequest struct {
 
 func (x *CreateBackupRequest) Reset() {
 	*x = CreateBackupRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[54]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4196,7 +4008,7 @@ func (x *CreateBackupRequest) String() string {
 func (*CreateBackupRequest) ProtoMessage() {}
 
 func (x *CreateBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[54]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4209,7 +4021,7 @@ func (x *CreateBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBackupRequest.ProtoReflect.Descriptor instead.
 func (*CreateBackupRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{54}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CreateBackupRequest) GetFolder() string {
@@ -4259,7 +4071,7 @@ type CreateBackupResponse struct {
 
 func (x *CreateBackupResponse) Reset() {
 	*x = CreateBackupResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[55]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4271,7 +4083,7 @@ func (x *CreateBackupResponse) String() string {
 func (*CreateBackupResponse) ProtoMessage() {}
 
 func (x *CreateBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[55]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4284,7 +4096,7 @@ func (x *CreateBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBackupResponse.ProtoReflect.Descriptor instead.
 func (*CreateBackupResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{55}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CreateBackupResponse) GetProgress() *BackupProgress {
@@ -4327,7 +4139,7 @@ type ListBackupsRequest struct {
 
 func (x *ListBackupsRequest) Reset() {
 	*x = ListBackupsRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[56]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4339,7 +4151,7 @@ func (x *ListBackupsRequest) String() string {
 func (*ListBackupsRequest) ProtoMessage() {}
 
 func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[56]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4352,7 +4164,7 @@ func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
 func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{56}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListBackupsRequest) GetFolder() string {
@@ -4393,7 +4205,7 @@ type ListBackupsResponse struct {
 
 func (x *ListBackupsResponse) Reset() {
 	*x = ListBackupsResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[57]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4405,7 +4217,7 @@ func (x *ListBackupsResponse) String() string {
 func (*ListBackupsResponse) ProtoMessage() {}
 
 func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[57]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4418,7 +4230,7 @@ func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
 func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{57}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListBackupsResponse) GetBackups() []*Backup {
@@ -4447,7 +4259,7 @@ type VerifyBackupRequest struct {
 
 func (x *VerifyBackupRequest) Reset() {
 	*x = VerifyBackupRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[58]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4459,7 +4271,7 @@ func (x *VerifyBackupRequest) String() string {
 func (*VerifyBackupRequest) ProtoMessage() {}
 
 func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[58]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4472,7 +4284,7 @@ func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupRequest.ProtoReflect.Descriptor instead.
 func (*VerifyBackupRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{58}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *VerifyBackupRequest) GetFolder() string {
@@ -4512,7 +4324,7 @@ type VerifyBackupResponse struct {
 
 func (x *VerifyBackupResponse) Reset() {
 	*x = VerifyBackupResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[59]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +4336,7 @@ func (x *VerifyBackupResponse) String() string {
 func (*VerifyBackupResponse) ProtoMessage() {}
 
 func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[59]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +4349,7 @@ func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupResponse.ProtoReflect.Descriptor instead.
 func (*VerifyBackupResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{59}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *VerifyBackupResponse) GetBackup() *Backup {
@@ -4559,7 +4371,7 @@ type DeleteBackupRequest struct {
 
 func (x *DeleteBackupRequest) Reset() {
 	*x = DeleteBackupRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[60]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4571,7 +4383,7 @@ func (x *DeleteBackupRequest) String() string {
 func (*DeleteBackupRequest) ProtoMessage() {}
 
 func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[60]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4584,7 +4396,7 @@ func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteBackupRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{60}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeleteBackupRequest) GetFolder() string {
@@ -4623,7 +4435,7 @@ type DeleteBackupResponse struct {
 
 func (x *DeleteBackupResponse) Reset() {
 	*x = DeleteBackupResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[61]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4447,7 @@ func (x *DeleteBackupResponse) String() string {
 func (*DeleteBackupResponse) ProtoMessage() {}
 
 func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[61]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4460,7 @@ func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteBackupResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{61}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{58}
 }
 
 type ReplicaCompaction struct {
@@ -4665,7 +4477,7 @@ type ReplicaCompaction struct {
 
 func (x *ReplicaCompaction) Reset() {
 	*x = ReplicaCompaction{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[62]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4677,7 +4489,7 @@ func (x *ReplicaCompaction) String() string {
 func (*ReplicaCompaction) ProtoMessage() {}
 
 func (x *ReplicaCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[62]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4690,7 +4502,7 @@ func (x *ReplicaCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaCompaction.ProtoReflect.Descriptor instead.
 func (*ReplicaCompaction) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{62}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReplicaCompaction) GetBroker() string {
@@ -4747,7 +4559,7 @@ type PartitionCompaction struct {
 
 func (x *PartitionCompaction) Reset() {
 	*x = PartitionCompaction{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[63]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +4571,7 @@ func (x *PartitionCompaction) String() string {
 func (*PartitionCompaction) ProtoMessage() {}
 
 func (x *PartitionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[63]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4772,7 +4584,7 @@ func (x *PartitionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionCompaction.ProtoReflect.Descriptor instead.
 func (*PartitionCompaction) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{63}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PartitionCompaction) GetPartition() uint32 {
@@ -4812,7 +4624,7 @@ type CompactStorageRequest struct {
 
 func (x *CompactStorageRequest) Reset() {
 	*x = CompactStorageRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[64]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4824,7 +4636,7 @@ func (x *CompactStorageRequest) String() string {
 func (*CompactStorageRequest) ProtoMessage() {}
 
 func (x *CompactStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[64]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4837,7 +4649,7 @@ func (x *CompactStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactStorageRequest.ProtoReflect.Descriptor instead.
 func (*CompactStorageRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{64}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CompactStorageRequest) GetDeleteArchivedLogs() bool {
@@ -4857,7 +4669,7 @@ type CompactStorageResponse struct {
 
 func (x *CompactStorageResponse) Reset() {
 	*x = CompactStorageResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[65]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4869,7 +4681,7 @@ func (x *CompactStorageResponse) String() string {
 func (*CompactStorageResponse) ProtoMessage() {}
 
 func (x *CompactStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[65]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4882,7 +4694,7 @@ func (x *CompactStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactStorageResponse.ProtoReflect.Descriptor instead.
 func (*CompactStorageResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{65}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CompactStorageResponse) GetPartitions() []*PartitionCompaction {
@@ -4907,7 +4719,7 @@ type GetStorageStatusRequest struct {
 
 func (x *GetStorageStatusRequest) Reset() {
 	*x = GetStorageStatusRequest{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[66]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4919,7 +4731,7 @@ func (x *GetStorageStatusRequest) String() string {
 func (*GetStorageStatusRequest) ProtoMessage() {}
 
 func (x *GetStorageStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[66]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4932,7 +4744,7 @@ func (x *GetStorageStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStorageStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStorageStatusRequest) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{66}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{63}
 }
 
 type GetStorageStatusResponse struct {
@@ -4946,7 +4758,7 @@ type GetStorageStatusResponse struct {
 
 func (x *GetStorageStatusResponse) Reset() {
 	*x = GetStorageStatusResponse{}
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[67]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4958,7 +4770,7 @@ func (x *GetStorageStatusResponse) String() string {
 func (*GetStorageStatusResponse) ProtoMessage() {}
 
 func (x *GetStorageStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[67]
+	mi := &file_penstock_goclient_v1_admin_service_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4971,7 +4783,7 @@ func (x *GetStorageStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStorageStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStorageStatusResponse) Descriptor() ([]byte, []int) {
-	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{67}
+	return file_penstock_goclient_v1_admin_service_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetStorageStatusResponse) GetPartitions() []*PartitionCompaction {
@@ -5205,22 +5017,7 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\aweb_url\x18\x17 \x01(\tR\x06webUrl\x12.\n" +
 	"\x04time\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x127\n" +
 	"\acluster\x18\x19 \x01(\v2\x1d.penstock.goclient.v1.ClusterR\acluster\x12#\n" +
-	"\ropen_circuits\x18\x1a \x01(\x04R\fopenCircuits\"Q\n" +
-	"\x16GetQueueHistoryRequest\x12\x14\n" +
-	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
-	"\fafter_number\x18\x02 \x01(\x04R\vafterNumber\"S\n" +
-	"\x17GetQueueHistoryResponse\x128\n" +
-	"\x06points\x18\x01 \x03(\v2 .penstock.goclient.v1.QueuePointR\x06points\"\xfa\x01\n" +
-	"\n" +
-	"QueuePoint\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1c\n" +
-	"\tavailable\x18\x03 \x01(\x01R\tavailable\x12%\n" +
-	"\x0eoldest_seconds\x18\x04 \x01(\x01R\roldestSeconds\x12!\n" +
-	"\fenqueue_rate\x18\x05 \x01(\x01R\venqueueRate\x12\x1f\n" +
-	"\vfinish_rate\x18\x06 \x01(\x01R\n" +
-	"finishRate\x12\x1b\n" +
-	"\tfail_rate\x18\a \x01(\x01R\bfailRate\"\x14\n" +
+	"\ropen_circuits\x18\x1a \x01(\x04R\fopenCircuits\"\x14\n" +
 	"\x12GetProtocolRequest\"1\n" +
 	"\x13GetProtocolResponse\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\"\x12\n" +
@@ -5427,10 +5224,9 @@ const file_penstock_goclient_v1_admin_service_proto_rawDesc = "" +
 	"\rDeadKeyPolicy\x12\x1f\n" +
 	"\x1bDEAD_KEY_POLICY_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17DEAD_KEY_POLICY_RELEASE\x10\x01\x12\x19\n" +
-	"\x15DEAD_KEY_POLICY_BLOCK\x10\x022\xa3\x14\n" +
+	"\x15DEAD_KEY_POLICY_BLOCK\x10\x022\xae\x13\n" +
 	"\fAdminService\x12a\n" +
-	"\tGetStatus\x12&.penstock.goclient.v1.GetStatusRequest\x1a'.penstock.goclient.v1.GetStatusResponse\"\x03\x90\x02\x01\x12s\n" +
-	"\x0fGetQueueHistory\x12,.penstock.goclient.v1.GetQueueHistoryRequest\x1a-.penstock.goclient.v1.GetQueueHistoryResponse\"\x03\x90\x02\x01\x12a\n" +
+	"\tGetStatus\x12&.penstock.goclient.v1.GetStatusRequest\x1a'.penstock.goclient.v1.GetStatusResponse\"\x03\x90\x02\x01\x12a\n" +
 	"\tGetLimits\x12&.penstock.goclient.v1.GetLimitsRequest\x1a'.penstock.goclient.v1.GetLimitsResponse\"\x03\x90\x02\x01\x12g\n" +
 	"\vGetProtocol\x12(.penstock.goclient.v1.GetProtocolRequest\x1a).penstock.goclient.v1.GetProtocolResponse\"\x03\x90\x02\x01\x12b\n" +
 	"\vCreateQueue\x12(.penstock.goclient.v1.CreateQueueRequest\x1a).penstock.goclient.v1.CreateQueueResponse\x12^\n" +
@@ -5474,7 +5270,7 @@ func file_penstock_goclient_v1_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_penstock_goclient_v1_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_penstock_goclient_v1_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_penstock_goclient_v1_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_penstock_goclient_v1_admin_service_proto_goTypes = []any{
 	(Durability)(0),                  // 0: penstock.goclient.v1.Durability
 	(OverflowPolicy)(0),              // 1: penstock.goclient.v1.OverflowPolicy
@@ -5497,201 +5293,194 @@ var file_penstock_goclient_v1_admin_service_proto_goTypes = []any{
 	(*GetStatusRequest)(nil),         // 18: penstock.goclient.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),        // 19: penstock.goclient.v1.GetStatusResponse
 	(*BrokerStatus)(nil),             // 20: penstock.goclient.v1.BrokerStatus
-	(*GetQueueHistoryRequest)(nil),   // 21: penstock.goclient.v1.GetQueueHistoryRequest
-	(*GetQueueHistoryResponse)(nil),  // 22: penstock.goclient.v1.GetQueueHistoryResponse
-	(*QueuePoint)(nil),               // 23: penstock.goclient.v1.QueuePoint
-	(*GetProtocolRequest)(nil),       // 24: penstock.goclient.v1.GetProtocolRequest
-	(*GetProtocolResponse)(nil),      // 25: penstock.goclient.v1.GetProtocolResponse
-	(*GetLimitsRequest)(nil),         // 26: penstock.goclient.v1.GetLimitsRequest
-	(*GetLimitsResponse)(nil),        // 27: penstock.goclient.v1.GetLimitsResponse
-	(*Limit)(nil),                    // 28: penstock.goclient.v1.Limit
-	(*CreateQueueRequest)(nil),       // 29: penstock.goclient.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),      // 30: penstock.goclient.v1.CreateQueueResponse
-	(*GetQueueRequest)(nil),          // 31: penstock.goclient.v1.GetQueueRequest
-	(*GetQueueResponse)(nil),         // 32: penstock.goclient.v1.GetQueueResponse
-	(*GroupStats)(nil),               // 33: penstock.goclient.v1.GroupStats
-	(*ListQueuesRequest)(nil),        // 34: penstock.goclient.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),       // 35: penstock.goclient.v1.ListQueuesResponse
-	(*UpdateQueueRequest)(nil),       // 36: penstock.goclient.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),      // 37: penstock.goclient.v1.UpdateQueueResponse
-	(*PauseQueueRequest)(nil),        // 38: penstock.goclient.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),       // 39: penstock.goclient.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),       // 40: penstock.goclient.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),      // 41: penstock.goclient.v1.ResumeQueueResponse
-	(*DrainQueueRequest)(nil),        // 42: penstock.goclient.v1.DrainQueueRequest
-	(*DrainQueueResponse)(nil),       // 43: penstock.goclient.v1.DrainQueueResponse
-	(*PurgeQueueRequest)(nil),        // 44: penstock.goclient.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),       // 45: penstock.goclient.v1.PurgeQueueResponse
-	(*DeleteQueueRequest)(nil),       // 46: penstock.goclient.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),      // 47: penstock.goclient.v1.DeleteQueueResponse
-	(*ListWorkersRequest)(nil),       // 48: penstock.goclient.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),      // 49: penstock.goclient.v1.ListWorkersResponse
-	(*DrainWorkerRequest)(nil),       // 50: penstock.goclient.v1.DrainWorkerRequest
-	(*DrainWorkerResponse)(nil),      // 51: penstock.goclient.v1.DrainWorkerResponse
-	(*RedriveDeadTasksRequest)(nil),  // 52: penstock.goclient.v1.RedriveDeadTasksRequest
-	(*RedriveDeadTasksResponse)(nil), // 53: penstock.goclient.v1.RedriveDeadTasksResponse
-	(*PurgeDeadTasksRequest)(nil),    // 54: penstock.goclient.v1.PurgeDeadTasksRequest
-	(*PurgeDeadTasksResponse)(nil),   // 55: penstock.goclient.v1.PurgeDeadTasksResponse
-	(*Backup)(nil),                   // 56: penstock.goclient.v1.Backup
-	(*BackupProgress)(nil),           // 57: penstock.goclient.v1.BackupProgress
-	(*CreateBackupRequest)(nil),      // 58: penstock.goclient.v1.CreateBackupRequest
-	(*CreateBackupResponse)(nil),     // 59: penstock.goclient.v1.CreateBackupResponse
-	(*ListBackupsRequest)(nil),       // 60: penstock.goclient.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),      // 61: penstock.goclient.v1.ListBackupsResponse
-	(*VerifyBackupRequest)(nil),      // 62: penstock.goclient.v1.VerifyBackupRequest
-	(*VerifyBackupResponse)(nil),     // 63: penstock.goclient.v1.VerifyBackupResponse
-	(*DeleteBackupRequest)(nil),      // 64: penstock.goclient.v1.DeleteBackupRequest
-	(*DeleteBackupResponse)(nil),     // 65: penstock.goclient.v1.DeleteBackupResponse
-	(*ReplicaCompaction)(nil),        // 66: penstock.goclient.v1.ReplicaCompaction
-	(*PartitionCompaction)(nil),      // 67: penstock.goclient.v1.PartitionCompaction
-	(*CompactStorageRequest)(nil),    // 68: penstock.goclient.v1.CompactStorageRequest
-	(*CompactStorageResponse)(nil),   // 69: penstock.goclient.v1.CompactStorageResponse
-	(*GetStorageStatusRequest)(nil),  // 70: penstock.goclient.v1.GetStorageStatusRequest
-	(*GetStorageStatusResponse)(nil), // 71: penstock.goclient.v1.GetStorageStatusResponse
-	nil,                              // 72: penstock.goclient.v1.QueueSettings.GroupWeightsEntry
-	nil,                              // 73: penstock.goclient.v1.Worker.LabelsEntry
-	(*RetryPolicy)(nil),              // 74: penstock.goclient.v1.RetryPolicy
-	(*durationpb.Duration)(nil),      // 75: google.protobuf.Duration
-	(TaskState)(0),                   // 76: penstock.goclient.v1.TaskState
-	(*timestamppb.Timestamp)(nil),    // 77: google.protobuf.Timestamp
-	(*TimeEstimate)(nil),             // 78: penstock.goclient.v1.TimeEstimate
-	(*Finding)(nil),                  // 79: penstock.goclient.v1.Finding
-	(*Cluster)(nil),                  // 80: penstock.goclient.v1.Cluster
-	(*fieldmaskpb.FieldMask)(nil),    // 81: google.protobuf.FieldMask
+	(*GetProtocolRequest)(nil),       // 21: penstock.goclient.v1.GetProtocolRequest
+	(*GetProtocolResponse)(nil),      // 22: penstock.goclient.v1.GetProtocolResponse
+	(*GetLimitsRequest)(nil),         // 23: penstock.goclient.v1.GetLimitsRequest
+	(*GetLimitsResponse)(nil),        // 24: penstock.goclient.v1.GetLimitsResponse
+	(*Limit)(nil),                    // 25: penstock.goclient.v1.Limit
+	(*CreateQueueRequest)(nil),       // 26: penstock.goclient.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),      // 27: penstock.goclient.v1.CreateQueueResponse
+	(*GetQueueRequest)(nil),          // 28: penstock.goclient.v1.GetQueueRequest
+	(*GetQueueResponse)(nil),         // 29: penstock.goclient.v1.GetQueueResponse
+	(*GroupStats)(nil),               // 30: penstock.goclient.v1.GroupStats
+	(*ListQueuesRequest)(nil),        // 31: penstock.goclient.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),       // 32: penstock.goclient.v1.ListQueuesResponse
+	(*UpdateQueueRequest)(nil),       // 33: penstock.goclient.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),      // 34: penstock.goclient.v1.UpdateQueueResponse
+	(*PauseQueueRequest)(nil),        // 35: penstock.goclient.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),       // 36: penstock.goclient.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),       // 37: penstock.goclient.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),      // 38: penstock.goclient.v1.ResumeQueueResponse
+	(*DrainQueueRequest)(nil),        // 39: penstock.goclient.v1.DrainQueueRequest
+	(*DrainQueueResponse)(nil),       // 40: penstock.goclient.v1.DrainQueueResponse
+	(*PurgeQueueRequest)(nil),        // 41: penstock.goclient.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),       // 42: penstock.goclient.v1.PurgeQueueResponse
+	(*DeleteQueueRequest)(nil),       // 43: penstock.goclient.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),      // 44: penstock.goclient.v1.DeleteQueueResponse
+	(*ListWorkersRequest)(nil),       // 45: penstock.goclient.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),      // 46: penstock.goclient.v1.ListWorkersResponse
+	(*DrainWorkerRequest)(nil),       // 47: penstock.goclient.v1.DrainWorkerRequest
+	(*DrainWorkerResponse)(nil),      // 48: penstock.goclient.v1.DrainWorkerResponse
+	(*RedriveDeadTasksRequest)(nil),  // 49: penstock.goclient.v1.RedriveDeadTasksRequest
+	(*RedriveDeadTasksResponse)(nil), // 50: penstock.goclient.v1.RedriveDeadTasksResponse
+	(*PurgeDeadTasksRequest)(nil),    // 51: penstock.goclient.v1.PurgeDeadTasksRequest
+	(*PurgeDeadTasksResponse)(nil),   // 52: penstock.goclient.v1.PurgeDeadTasksResponse
+	(*Backup)(nil),                   // 53: penstock.goclient.v1.Backup
+	(*BackupProgress)(nil),           // 54: penstock.goclient.v1.BackupProgress
+	(*CreateBackupRequest)(nil),      // 55: penstock.goclient.v1.CreateBackupRequest
+	(*CreateBackupResponse)(nil),     // 56: penstock.goclient.v1.CreateBackupResponse
+	(*ListBackupsRequest)(nil),       // 57: penstock.goclient.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),      // 58: penstock.goclient.v1.ListBackupsResponse
+	(*VerifyBackupRequest)(nil),      // 59: penstock.goclient.v1.VerifyBackupRequest
+	(*VerifyBackupResponse)(nil),     // 60: penstock.goclient.v1.VerifyBackupResponse
+	(*DeleteBackupRequest)(nil),      // 61: penstock.goclient.v1.DeleteBackupRequest
+	(*DeleteBackupResponse)(nil),     // 62: penstock.goclient.v1.DeleteBackupResponse
+	(*ReplicaCompaction)(nil),        // 63: penstock.goclient.v1.ReplicaCompaction
+	(*PartitionCompaction)(nil),      // 64: penstock.goclient.v1.PartitionCompaction
+	(*CompactStorageRequest)(nil),    // 65: penstock.goclient.v1.CompactStorageRequest
+	(*CompactStorageResponse)(nil),   // 66: penstock.goclient.v1.CompactStorageResponse
+	(*GetStorageStatusRequest)(nil),  // 67: penstock.goclient.v1.GetStorageStatusRequest
+	(*GetStorageStatusResponse)(nil), // 68: penstock.goclient.v1.GetStorageStatusResponse
+	nil,                              // 69: penstock.goclient.v1.QueueSettings.GroupWeightsEntry
+	nil,                              // 70: penstock.goclient.v1.Worker.LabelsEntry
+	(*RetryPolicy)(nil),              // 71: penstock.goclient.v1.RetryPolicy
+	(*durationpb.Duration)(nil),      // 72: google.protobuf.Duration
+	(TaskState)(0),                   // 73: penstock.goclient.v1.TaskState
+	(*timestamppb.Timestamp)(nil),    // 74: google.protobuf.Timestamp
+	(*TimeEstimate)(nil),             // 75: penstock.goclient.v1.TimeEstimate
+	(*Finding)(nil),                  // 76: penstock.goclient.v1.Finding
+	(*Cluster)(nil),                  // 77: penstock.goclient.v1.Cluster
+	(*fieldmaskpb.FieldMask)(nil),    // 78: google.protobuf.FieldMask
 }
 var file_penstock_goclient_v1_admin_service_proto_depIdxs = []int32{
-	0,   // 0: penstock.goclient.v1.QueueSettings.durability:type_name -> penstock.goclient.v1.Durability
-	74,  // 1: penstock.goclient.v1.QueueSettings.retry_policy:type_name -> penstock.goclient.v1.RetryPolicy
-	75,  // 2: penstock.goclient.v1.QueueSettings.result_retention:type_name -> google.protobuf.Duration
-	75,  // 3: penstock.goclient.v1.QueueSettings.dead_retention:type_name -> google.protobuf.Duration
-	75,  // 4: penstock.goclient.v1.QueueSettings.run_timeout:type_name -> google.protobuf.Duration
-	2,   // 5: penstock.goclient.v1.QueueSettings.dead_key_policy:type_name -> penstock.goclient.v1.DeadKeyPolicy
-	72,  // 6: penstock.goclient.v1.QueueSettings.group_weights:type_name -> penstock.goclient.v1.QueueSettings.GroupWeightsEntry
-	1,   // 7: penstock.goclient.v1.QueueSettings.overflow_policy:type_name -> penstock.goclient.v1.OverflowPolicy
-	75,  // 8: penstock.goclient.v1.QueueSettings.cancelled_retention:type_name -> google.protobuf.Duration
-	75,  // 9: penstock.goclient.v1.QueueSettings.late_threshold:type_name -> google.protobuf.Duration
-	5,   // 10: penstock.goclient.v1.QueueSettings.events:type_name -> penstock.goclient.v1.EventSettings
-	75,  // 11: penstock.goclient.v1.QueueSettings.max_retention:type_name -> google.protobuf.Duration
-	76,  // 12: penstock.goclient.v1.EventSettings.states:type_name -> penstock.goclient.v1.TaskState
-	76,  // 13: penstock.goclient.v1.HeldKey.state:type_name -> penstock.goclient.v1.TaskState
-	77,  // 14: penstock.goclient.v1.HeldKey.run_time:type_name -> google.protobuf.Timestamp
-	78,  // 15: penstock.goclient.v1.HeldKey.drained_in:type_name -> penstock.goclient.v1.TimeEstimate
-	13,  // 16: penstock.goclient.v1.HeldKey.pause:type_name -> penstock.goclient.v1.QueuePause
-	6,   // 17: penstock.goclient.v1.ListKeysResponse.keys:type_name -> penstock.goclient.v1.HeldKey
-	4,   // 18: penstock.goclient.v1.Queue.settings:type_name -> penstock.goclient.v1.QueueSettings
-	77,  // 19: penstock.goclient.v1.Queue.create_time:type_name -> google.protobuf.Timestamp
-	14,  // 20: penstock.goclient.v1.Queue.stats:type_name -> penstock.goclient.v1.QueueStats
-	13,  // 21: penstock.goclient.v1.Queue.pauses:type_name -> penstock.goclient.v1.QueuePause
-	12,  // 22: penstock.goclient.v1.Queue.sqs:type_name -> penstock.goclient.v1.SqsQueue
-	79,  // 23: penstock.goclient.v1.Queue.findings:type_name -> penstock.goclient.v1.Finding
-	75,  // 24: penstock.goclient.v1.SqsQueue.visibility_timeout:type_name -> google.protobuf.Duration
-	75,  // 25: penstock.goclient.v1.SqsQueue.message_retention:type_name -> google.protobuf.Duration
-	75,  // 26: penstock.goclient.v1.SqsQueue.delay:type_name -> google.protobuf.Duration
-	75,  // 27: penstock.goclient.v1.SqsQueue.receive_wait:type_name -> google.protobuf.Duration
-	77,  // 28: penstock.goclient.v1.QueuePause.end_time:type_name -> google.protobuf.Timestamp
-	75,  // 29: penstock.goclient.v1.QueueStats.oldest_age:type_name -> google.protobuf.Duration
-	78,  // 30: penstock.goclient.v1.QueueStats.drained_in:type_name -> penstock.goclient.v1.TimeEstimate
-	16,  // 31: penstock.goclient.v1.QueueStats.cache:type_name -> penstock.goclient.v1.CacheStats
-	15,  // 32: penstock.goclient.v1.QueueStats.releases:type_name -> penstock.goclient.v1.ReleaseStats
-	77,  // 33: penstock.goclient.v1.Worker.connect_time:type_name -> google.protobuf.Timestamp
-	75,  // 34: penstock.goclient.v1.Worker.silence:type_name -> google.protobuf.Duration
-	75,  // 35: penstock.goclient.v1.Worker.oldest_run:type_name -> google.protobuf.Duration
-	73,  // 36: penstock.goclient.v1.Worker.labels:type_name -> penstock.goclient.v1.Worker.LabelsEntry
-	75,  // 37: penstock.goclient.v1.GetStatusRequest.max_age:type_name -> google.protobuf.Duration
-	20,  // 38: penstock.goclient.v1.GetStatusResponse.broker:type_name -> penstock.goclient.v1.BrokerStatus
-	11,  // 39: penstock.goclient.v1.GetStatusResponse.queues:type_name -> penstock.goclient.v1.Queue
-	17,  // 40: penstock.goclient.v1.GetStatusResponse.workers:type_name -> penstock.goclient.v1.Worker
-	14,  // 41: penstock.goclient.v1.GetStatusResponse.totals:type_name -> penstock.goclient.v1.QueueStats
-	79,  // 42: penstock.goclient.v1.GetStatusResponse.findings:type_name -> penstock.goclient.v1.Finding
-	77,  // 43: penstock.goclient.v1.BrokerStatus.start_time:type_name -> google.protobuf.Timestamp
-	75,  // 44: penstock.goclient.v1.BrokerStatus.cpu_time:type_name -> google.protobuf.Duration
-	75,  // 45: penstock.goclient.v1.BrokerStatus.commit_latency_p50:type_name -> google.protobuf.Duration
-	75,  // 46: penstock.goclient.v1.BrokerStatus.commit_latency_p99:type_name -> google.protobuf.Duration
-	75,  // 47: penstock.goclient.v1.BrokerStatus.uptime:type_name -> google.protobuf.Duration
-	77,  // 48: penstock.goclient.v1.BrokerStatus.time:type_name -> google.protobuf.Timestamp
-	80,  // 49: penstock.goclient.v1.BrokerStatus.cluster:type_name -> penstock.goclient.v1.Cluster
-	23,  // 50: penstock.goclient.v1.GetQueueHistoryResponse.points:type_name -> penstock.goclient.v1.QueuePoint
-	77,  // 51: penstock.goclient.v1.QueuePoint.time:type_name -> google.protobuf.Timestamp
-	28,  // 52: penstock.goclient.v1.GetLimitsResponse.limits:type_name -> penstock.goclient.v1.Limit
-	11,  // 53: penstock.goclient.v1.CreateQueueRequest.queue:type_name -> penstock.goclient.v1.Queue
-	11,  // 54: penstock.goclient.v1.CreateQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
-	11,  // 55: penstock.goclient.v1.GetQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
-	33,  // 56: penstock.goclient.v1.GetQueueResponse.groups:type_name -> penstock.goclient.v1.GroupStats
-	75,  // 57: penstock.goclient.v1.GroupStats.oldest_age:type_name -> google.protobuf.Duration
-	11,  // 58: penstock.goclient.v1.ListQueuesResponse.queues:type_name -> penstock.goclient.v1.Queue
-	11,  // 59: penstock.goclient.v1.UpdateQueueRequest.queue:type_name -> penstock.goclient.v1.Queue
-	81,  // 60: penstock.goclient.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
-	11,  // 61: penstock.goclient.v1.UpdateQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
-	75,  // 62: penstock.goclient.v1.PauseQueueRequest.duration:type_name -> google.protobuf.Duration
-	17,  // 63: penstock.goclient.v1.ListWorkersResponse.workers:type_name -> penstock.goclient.v1.Worker
-	77,  // 64: penstock.goclient.v1.Backup.create_time:type_name -> google.protobuf.Timestamp
-	77,  // 65: penstock.goclient.v1.Backup.commit_time:type_name -> google.protobuf.Timestamp
-	57,  // 66: penstock.goclient.v1.CreateBackupResponse.progress:type_name -> penstock.goclient.v1.BackupProgress
-	56,  // 67: penstock.goclient.v1.CreateBackupResponse.backup:type_name -> penstock.goclient.v1.Backup
-	56,  // 68: penstock.goclient.v1.CreateBackupResponse.parts:type_name -> penstock.goclient.v1.Backup
-	56,  // 69: penstock.goclient.v1.ListBackupsResponse.backups:type_name -> penstock.goclient.v1.Backup
-	56,  // 70: penstock.goclient.v1.VerifyBackupResponse.backup:type_name -> penstock.goclient.v1.Backup
-	3,   // 71: penstock.goclient.v1.ReplicaCompaction.state:type_name -> penstock.goclient.v1.ReplicaCompaction.State
-	77,  // 72: penstock.goclient.v1.ReplicaCompaction.finish_time:type_name -> google.protobuf.Timestamp
-	77,  // 73: penstock.goclient.v1.PartitionCompaction.request_time:type_name -> google.protobuf.Timestamp
-	66,  // 74: penstock.goclient.v1.PartitionCompaction.replicas:type_name -> penstock.goclient.v1.ReplicaCompaction
-	67,  // 75: penstock.goclient.v1.CompactStorageResponse.partitions:type_name -> penstock.goclient.v1.PartitionCompaction
-	67,  // 76: penstock.goclient.v1.GetStorageStatusResponse.partitions:type_name -> penstock.goclient.v1.PartitionCompaction
-	18,  // 77: penstock.goclient.v1.AdminService.GetStatus:input_type -> penstock.goclient.v1.GetStatusRequest
-	21,  // 78: penstock.goclient.v1.AdminService.GetQueueHistory:input_type -> penstock.goclient.v1.GetQueueHistoryRequest
-	26,  // 79: penstock.goclient.v1.AdminService.GetLimits:input_type -> penstock.goclient.v1.GetLimitsRequest
-	24,  // 80: penstock.goclient.v1.AdminService.GetProtocol:input_type -> penstock.goclient.v1.GetProtocolRequest
-	29,  // 81: penstock.goclient.v1.AdminService.CreateQueue:input_type -> penstock.goclient.v1.CreateQueueRequest
-	31,  // 82: penstock.goclient.v1.AdminService.GetQueue:input_type -> penstock.goclient.v1.GetQueueRequest
-	34,  // 83: penstock.goclient.v1.AdminService.ListQueues:input_type -> penstock.goclient.v1.ListQueuesRequest
-	36,  // 84: penstock.goclient.v1.AdminService.UpdateQueue:input_type -> penstock.goclient.v1.UpdateQueueRequest
-	38,  // 85: penstock.goclient.v1.AdminService.PauseQueue:input_type -> penstock.goclient.v1.PauseQueueRequest
-	40,  // 86: penstock.goclient.v1.AdminService.ResumeQueue:input_type -> penstock.goclient.v1.ResumeQueueRequest
-	42,  // 87: penstock.goclient.v1.AdminService.DrainQueue:input_type -> penstock.goclient.v1.DrainQueueRequest
-	44,  // 88: penstock.goclient.v1.AdminService.PurgeQueue:input_type -> penstock.goclient.v1.PurgeQueueRequest
-	46,  // 89: penstock.goclient.v1.AdminService.DeleteQueue:input_type -> penstock.goclient.v1.DeleteQueueRequest
-	48,  // 90: penstock.goclient.v1.AdminService.ListWorkers:input_type -> penstock.goclient.v1.ListWorkersRequest
-	50,  // 91: penstock.goclient.v1.AdminService.DrainWorker:input_type -> penstock.goclient.v1.DrainWorkerRequest
-	52,  // 92: penstock.goclient.v1.AdminService.RedriveDeadTasks:input_type -> penstock.goclient.v1.RedriveDeadTasksRequest
-	54,  // 93: penstock.goclient.v1.AdminService.PurgeDeadTasks:input_type -> penstock.goclient.v1.PurgeDeadTasksRequest
-	7,   // 94: penstock.goclient.v1.AdminService.ListKeys:input_type -> penstock.goclient.v1.ListKeysRequest
-	9,   // 95: penstock.goclient.v1.AdminService.ReleaseKey:input_type -> penstock.goclient.v1.ReleaseKeyRequest
-	58,  // 96: penstock.goclient.v1.AdminService.CreateBackup:input_type -> penstock.goclient.v1.CreateBackupRequest
-	60,  // 97: penstock.goclient.v1.AdminService.ListBackups:input_type -> penstock.goclient.v1.ListBackupsRequest
-	62,  // 98: penstock.goclient.v1.AdminService.VerifyBackup:input_type -> penstock.goclient.v1.VerifyBackupRequest
-	64,  // 99: penstock.goclient.v1.AdminService.DeleteBackup:input_type -> penstock.goclient.v1.DeleteBackupRequest
-	68,  // 100: penstock.goclient.v1.AdminService.CompactStorage:input_type -> penstock.goclient.v1.CompactStorageRequest
-	70,  // 101: penstock.goclient.v1.AdminService.GetStorageStatus:input_type -> penstock.goclient.v1.GetStorageStatusRequest
-	19,  // 102: penstock.goclient.v1.AdminService.GetStatus:output_type -> penstock.goclient.v1.GetStatusResponse
-	22,  // 103: penstock.goclient.v1.AdminService.GetQueueHistory:output_type -> penstock.goclient.v1.GetQueueHistoryResponse
-	27,  // 104: penstock.goclient.v1.AdminService.GetLimits:output_type -> penstock.goclient.v1.GetLimitsResponse
-	25,  // 105: penstock.goclient.v1.AdminService.GetProtocol:output_type -> penstock.goclient.v1.GetProtocolResponse
-	30,  // 106: penstock.goclient.v1.AdminService.CreateQueue:output_type -> penstock.goclient.v1.CreateQueueResponse
-	32,  // 107: penstock.goclient.v1.AdminService.GetQueue:output_type -> penstock.goclient.v1.GetQueueResponse
-	35,  // 108: penstock.goclient.v1.AdminService.ListQueues:output_type -> penstock.goclient.v1.ListQueuesResponse
-	37,  // 109: penstock.goclient.v1.AdminService.UpdateQueue:output_type -> penstock.goclient.v1.UpdateQueueResponse
-	39,  // 110: penstock.goclient.v1.AdminService.PauseQueue:output_type -> penstock.goclient.v1.PauseQueueResponse
-	41,  // 111: penstock.goclient.v1.AdminService.ResumeQueue:output_type -> penstock.goclient.v1.ResumeQueueResponse
-	43,  // 112: penstock.goclient.v1.AdminService.DrainQueue:output_type -> penstock.goclient.v1.DrainQueueResponse
-	45,  // 113: penstock.goclient.v1.AdminService.PurgeQueue:output_type -> penstock.goclient.v1.PurgeQueueResponse
-	47,  // 114: penstock.goclient.v1.AdminService.DeleteQueue:output_type -> penstock.goclient.v1.DeleteQueueResponse
-	49,  // 115: penstock.goclient.v1.AdminService.ListWorkers:output_type -> penstock.goclient.v1.ListWorkersResponse
-	51,  // 116: penstock.goclient.v1.AdminService.DrainWorker:output_type -> penstock.goclient.v1.DrainWorkerResponse
-	53,  // 117: penstock.goclient.v1.AdminService.RedriveDeadTasks:output_type -> penstock.goclient.v1.RedriveDeadTasksResponse
-	55,  // 118: penstock.goclient.v1.AdminService.PurgeDeadTasks:output_type -> penstock.goclient.v1.PurgeDeadTasksResponse
-	8,   // 119: penstock.goclient.v1.AdminService.ListKeys:output_type -> penstock.goclient.v1.ListKeysResponse
-	10,  // 120: penstock.goclient.v1.AdminService.ReleaseKey:output_type -> penstock.goclient.v1.ReleaseKeyResponse
-	59,  // 121: penstock.goclient.v1.AdminService.CreateBackup:output_type -> penstock.goclient.v1.CreateBackupResponse
-	61,  // 122: penstock.goclient.v1.AdminService.ListBackups:output_type -> penstock.goclient.v1.ListBackupsResponse
-	63,  // 123: penstock.goclient.v1.AdminService.VerifyBackup:output_type -> penstock.goclient.v1.VerifyBackupResponse
-	65,  // 124: penstock.goclient.v1.AdminService.DeleteBackup:output_type -> penstock.goclient.v1.DeleteBackupResponse
-	69,  // 125: penstock.goclient.v1.AdminService.CompactStorage:output_type -> penstock.goclient.v1.CompactStorageResponse
-	71,  // 126: penstock.goclient.v1.AdminService.GetStorageStatus:output_type -> penstock.goclient.v1.GetStorageStatusResponse
-	102, // [102:127] is the sub-list for method output_type
-	77,  // [77:102] is the sub-list for method input_type
-	77,  // [77:77] is the sub-list for extension type_name
-	77,  // [77:77] is the sub-list for extension extendee
-	0,   // [0:77] is the sub-list for field type_name
+	0,  // 0: penstock.goclient.v1.QueueSettings.durability:type_name -> penstock.goclient.v1.Durability
+	71, // 1: penstock.goclient.v1.QueueSettings.retry_policy:type_name -> penstock.goclient.v1.RetryPolicy
+	72, // 2: penstock.goclient.v1.QueueSettings.result_retention:type_name -> google.protobuf.Duration
+	72, // 3: penstock.goclient.v1.QueueSettings.dead_retention:type_name -> google.protobuf.Duration
+	72, // 4: penstock.goclient.v1.QueueSettings.run_timeout:type_name -> google.protobuf.Duration
+	2,  // 5: penstock.goclient.v1.QueueSettings.dead_key_policy:type_name -> penstock.goclient.v1.DeadKeyPolicy
+	69, // 6: penstock.goclient.v1.QueueSettings.group_weights:type_name -> penstock.goclient.v1.QueueSettings.GroupWeightsEntry
+	1,  // 7: penstock.goclient.v1.QueueSettings.overflow_policy:type_name -> penstock.goclient.v1.OverflowPolicy
+	72, // 8: penstock.goclient.v1.QueueSettings.cancelled_retention:type_name -> google.protobuf.Duration
+	72, // 9: penstock.goclient.v1.QueueSettings.late_threshold:type_name -> google.protobuf.Duration
+	5,  // 10: penstock.goclient.v1.QueueSettings.events:type_name -> penstock.goclient.v1.EventSettings
+	72, // 11: penstock.goclient.v1.QueueSettings.max_retention:type_name -> google.protobuf.Duration
+	73, // 12: penstock.goclient.v1.EventSettings.states:type_name -> penstock.goclient.v1.TaskState
+	73, // 13: penstock.goclient.v1.HeldKey.state:type_name -> penstock.goclient.v1.TaskState
+	74, // 14: penstock.goclient.v1.HeldKey.run_time:type_name -> google.protobuf.Timestamp
+	75, // 15: penstock.goclient.v1.HeldKey.drained_in:type_name -> penstock.goclient.v1.TimeEstimate
+	13, // 16: penstock.goclient.v1.HeldKey.pause:type_name -> penstock.goclient.v1.QueuePause
+	6,  // 17: penstock.goclient.v1.ListKeysResponse.keys:type_name -> penstock.goclient.v1.HeldKey
+	4,  // 18: penstock.goclient.v1.Queue.settings:type_name -> penstock.goclient.v1.QueueSettings
+	74, // 19: penstock.goclient.v1.Queue.create_time:type_name -> google.protobuf.Timestamp
+	14, // 20: penstock.goclient.v1.Queue.stats:type_name -> penstock.goclient.v1.QueueStats
+	13, // 21: penstock.goclient.v1.Queue.pauses:type_name -> penstock.goclient.v1.QueuePause
+	12, // 22: penstock.goclient.v1.Queue.sqs:type_name -> penstock.goclient.v1.SqsQueue
+	76, // 23: penstock.goclient.v1.Queue.findings:type_name -> penstock.goclient.v1.Finding
+	72, // 24: penstock.goclient.v1.SqsQueue.visibility_timeout:type_name -> google.protobuf.Duration
+	72, // 25: penstock.goclient.v1.SqsQueue.message_retention:type_name -> google.protobuf.Duration
+	72, // 26: penstock.goclient.v1.SqsQueue.delay:type_name -> google.protobuf.Duration
+	72, // 27: penstock.goclient.v1.SqsQueue.receive_wait:type_name -> google.protobuf.Duration
+	74, // 28: penstock.goclient.v1.QueuePause.end_time:type_name -> google.protobuf.Timestamp
+	72, // 29: penstock.goclient.v1.QueueStats.oldest_age:type_name -> google.protobuf.Duration
+	75, // 30: penstock.goclient.v1.QueueStats.drained_in:type_name -> penstock.goclient.v1.TimeEstimate
+	16, // 31: penstock.goclient.v1.QueueStats.cache:type_name -> penstock.goclient.v1.CacheStats
+	15, // 32: penstock.goclient.v1.QueueStats.releases:type_name -> penstock.goclient.v1.ReleaseStats
+	74, // 33: penstock.goclient.v1.Worker.connect_time:type_name -> google.protobuf.Timestamp
+	72, // 34: penstock.goclient.v1.Worker.silence:type_name -> google.protobuf.Duration
+	72, // 35: penstock.goclient.v1.Worker.oldest_run:type_name -> google.protobuf.Duration
+	70, // 36: penstock.goclient.v1.Worker.labels:type_name -> penstock.goclient.v1.Worker.LabelsEntry
+	72, // 37: penstock.goclient.v1.GetStatusRequest.max_age:type_name -> google.protobuf.Duration
+	20, // 38: penstock.goclient.v1.GetStatusResponse.broker:type_name -> penstock.goclient.v1.BrokerStatus
+	11, // 39: penstock.goclient.v1.GetStatusResponse.queues:type_name -> penstock.goclient.v1.Queue
+	17, // 40: penstock.goclient.v1.GetStatusResponse.workers:type_name -> penstock.goclient.v1.Worker
+	14, // 41: penstock.goclient.v1.GetStatusResponse.totals:type_name -> penstock.goclient.v1.QueueStats
+	76, // 42: penstock.goclient.v1.GetStatusResponse.findings:type_name -> penstock.goclient.v1.Finding
+	74, // 43: penstock.goclient.v1.BrokerStatus.start_time:type_name -> google.protobuf.Timestamp
+	72, // 44: penstock.goclient.v1.BrokerStatus.cpu_time:type_name -> google.protobuf.Duration
+	72, // 45: penstock.goclient.v1.BrokerStatus.commit_latency_p50:type_name -> google.protobuf.Duration
+	72, // 46: penstock.goclient.v1.BrokerStatus.commit_latency_p99:type_name -> google.protobuf.Duration
+	72, // 47: penstock.goclient.v1.BrokerStatus.uptime:type_name -> google.protobuf.Duration
+	74, // 48: penstock.goclient.v1.BrokerStatus.time:type_name -> google.protobuf.Timestamp
+	77, // 49: penstock.goclient.v1.BrokerStatus.cluster:type_name -> penstock.goclient.v1.Cluster
+	25, // 50: penstock.goclient.v1.GetLimitsResponse.limits:type_name -> penstock.goclient.v1.Limit
+	11, // 51: penstock.goclient.v1.CreateQueueRequest.queue:type_name -> penstock.goclient.v1.Queue
+	11, // 52: penstock.goclient.v1.CreateQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
+	11, // 53: penstock.goclient.v1.GetQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
+	30, // 54: penstock.goclient.v1.GetQueueResponse.groups:type_name -> penstock.goclient.v1.GroupStats
+	72, // 55: penstock.goclient.v1.GroupStats.oldest_age:type_name -> google.protobuf.Duration
+	11, // 56: penstock.goclient.v1.ListQueuesResponse.queues:type_name -> penstock.goclient.v1.Queue
+	11, // 57: penstock.goclient.v1.UpdateQueueRequest.queue:type_name -> penstock.goclient.v1.Queue
+	78, // 58: penstock.goclient.v1.UpdateQueueRequest.update_mask:type_name -> google.protobuf.FieldMask
+	11, // 59: penstock.goclient.v1.UpdateQueueResponse.queue:type_name -> penstock.goclient.v1.Queue
+	72, // 60: penstock.goclient.v1.PauseQueueRequest.duration:type_name -> google.protobuf.Duration
+	17, // 61: penstock.goclient.v1.ListWorkersResponse.workers:type_name -> penstock.goclient.v1.Worker
+	74, // 62: penstock.goclient.v1.Backup.create_time:type_name -> google.protobuf.Timestamp
+	74, // 63: penstock.goclient.v1.Backup.commit_time:type_name -> google.protobuf.Timestamp
+	54, // 64: penstock.goclient.v1.CreateBackupResponse.progress:type_name -> penstock.goclient.v1.BackupProgress
+	53, // 65: penstock.goclient.v1.CreateBackupResponse.backup:type_name -> penstock.goclient.v1.Backup
+	53, // 66: penstock.goclient.v1.CreateBackupResponse.parts:type_name -> penstock.goclient.v1.Backup
+	53, // 67: penstock.goclient.v1.ListBackupsResponse.backups:type_name -> penstock.goclient.v1.Backup
+	53, // 68: penstock.goclient.v1.VerifyBackupResponse.backup:type_name -> penstock.goclient.v1.Backup
+	3,  // 69: penstock.goclient.v1.ReplicaCompaction.state:type_name -> penstock.goclient.v1.ReplicaCompaction.State
+	74, // 70: penstock.goclient.v1.ReplicaCompaction.finish_time:type_name -> google.protobuf.Timestamp
+	74, // 71: penstock.goclient.v1.PartitionCompaction.request_time:type_name -> google.protobuf.Timestamp
+	63, // 72: penstock.goclient.v1.PartitionCompaction.replicas:type_name -> penstock.goclient.v1.ReplicaCompaction
+	64, // 73: penstock.goclient.v1.CompactStorageResponse.partitions:type_name -> penstock.goclient.v1.PartitionCompaction
+	64, // 74: penstock.goclient.v1.GetStorageStatusResponse.partitions:type_name -> penstock.goclient.v1.PartitionCompaction
+	18, // 75: penstock.goclient.v1.AdminService.GetStatus:input_type -> penstock.goclient.v1.GetStatusRequest
+	23, // 76: penstock.goclient.v1.AdminService.GetLimits:input_type -> penstock.goclient.v1.GetLimitsRequest
+	21, // 77: penstock.goclient.v1.AdminService.GetProtocol:input_type -> penstock.goclient.v1.GetProtocolRequest
+	26, // 78: penstock.goclient.v1.AdminService.CreateQueue:input_type -> penstock.goclient.v1.CreateQueueRequest
+	28, // 79: penstock.goclient.v1.AdminService.GetQueue:input_type -> penstock.goclient.v1.GetQueueRequest
+	31, // 80: penstock.goclient.v1.AdminService.ListQueues:input_type -> penstock.goclient.v1.ListQueuesRequest
+	33, // 81: penstock.goclient.v1.AdminService.UpdateQueue:input_type -> penstock.goclient.v1.UpdateQueueRequest
+	35, // 82: penstock.goclient.v1.AdminService.PauseQueue:input_type -> penstock.goclient.v1.PauseQueueRequest
+	37, // 83: penstock.goclient.v1.AdminService.ResumeQueue:input_type -> penstock.goclient.v1.ResumeQueueRequest
+	39, // 84: penstock.goclient.v1.AdminService.DrainQueue:input_type -> penstock.goclient.v1.DrainQueueRequest
+	41, // 85: penstock.goclient.v1.AdminService.PurgeQueue:input_type -> penstock.goclient.v1.PurgeQueueRequest
+	43, // 86: penstock.goclient.v1.AdminService.DeleteQueue:input_type -> penstock.goclient.v1.DeleteQueueRequest
+	45, // 87: penstock.goclient.v1.AdminService.ListWorkers:input_type -> penstock.goclient.v1.ListWorkersRequest
+	47, // 88: penstock.goclient.v1.AdminService.DrainWorker:input_type -> penstock.goclient.v1.DrainWorkerRequest
+	49, // 89: penstock.goclient.v1.AdminService.RedriveDeadTasks:input_type -> penstock.goclient.v1.RedriveDeadTasksRequest
+	51, // 90: penstock.goclient.v1.AdminService.PurgeDeadTasks:input_type -> penstock.goclient.v1.PurgeDeadTasksRequest
+	7,  // 91: penstock.goclient.v1.AdminService.ListKeys:input_type -> penstock.goclient.v1.ListKeysRequest
+	9,  // 92: penstock.goclient.v1.AdminService.ReleaseKey:input_type -> penstock.goclient.v1.ReleaseKeyRequest
+	55, // 93: penstock.goclient.v1.AdminService.CreateBackup:input_type -> penstock.goclient.v1.CreateBackupRequest
+	57, // 94: penstock.goclient.v1.AdminService.ListBackups:input_type -> penstock.goclient.v1.ListBackupsRequest
+	59, // 95: penstock.goclient.v1.AdminService.VerifyBackup:input_type -> penstock.goclient.v1.VerifyBackupRequest
+	61, // 96: penstock.goclient.v1.AdminService.DeleteBackup:input_type -> penstock.goclient.v1.DeleteBackupRequest
+	65, // 97: penstock.goclient.v1.AdminService.CompactStorage:input_type -> penstock.goclient.v1.CompactStorageRequest
+	67, // 98: penstock.goclient.v1.AdminService.GetStorageStatus:input_type -> penstock.goclient.v1.GetStorageStatusRequest
+	19, // 99: penstock.goclient.v1.AdminService.GetStatus:output_type -> penstock.goclient.v1.GetStatusResponse
+	24, // 100: penstock.goclient.v1.AdminService.GetLimits:output_type -> penstock.goclient.v1.GetLimitsResponse
+	22, // 101: penstock.goclient.v1.AdminService.GetProtocol:output_type -> penstock.goclient.v1.GetProtocolResponse
+	27, // 102: penstock.goclient.v1.AdminService.CreateQueue:output_type -> penstock.goclient.v1.CreateQueueResponse
+	29, // 103: penstock.goclient.v1.AdminService.GetQueue:output_type -> penstock.goclient.v1.GetQueueResponse
+	32, // 104: penstock.goclient.v1.AdminService.ListQueues:output_type -> penstock.goclient.v1.ListQueuesResponse
+	34, // 105: penstock.goclient.v1.AdminService.UpdateQueue:output_type -> penstock.goclient.v1.UpdateQueueResponse
+	36, // 106: penstock.goclient.v1.AdminService.PauseQueue:output_type -> penstock.goclient.v1.PauseQueueResponse
+	38, // 107: penstock.goclient.v1.AdminService.ResumeQueue:output_type -> penstock.goclient.v1.ResumeQueueResponse
+	40, // 108: penstock.goclient.v1.AdminService.DrainQueue:output_type -> penstock.goclient.v1.DrainQueueResponse
+	42, // 109: penstock.goclient.v1.AdminService.PurgeQueue:output_type -> penstock.goclient.v1.PurgeQueueResponse
+	44, // 110: penstock.goclient.v1.AdminService.DeleteQueue:output_type -> penstock.goclient.v1.DeleteQueueResponse
+	46, // 111: penstock.goclient.v1.AdminService.ListWorkers:output_type -> penstock.goclient.v1.ListWorkersResponse
+	48, // 112: penstock.goclient.v1.AdminService.DrainWorker:output_type -> penstock.goclient.v1.DrainWorkerResponse
+	50, // 113: penstock.goclient.v1.AdminService.RedriveDeadTasks:output_type -> penstock.goclient.v1.RedriveDeadTasksResponse
+	52, // 114: penstock.goclient.v1.AdminService.PurgeDeadTasks:output_type -> penstock.goclient.v1.PurgeDeadTasksResponse
+	8,  // 115: penstock.goclient.v1.AdminService.ListKeys:output_type -> penstock.goclient.v1.ListKeysResponse
+	10, // 116: penstock.goclient.v1.AdminService.ReleaseKey:output_type -> penstock.goclient.v1.ReleaseKeyResponse
+	56, // 117: penstock.goclient.v1.AdminService.CreateBackup:output_type -> penstock.goclient.v1.CreateBackupResponse
+	58, // 118: penstock.goclient.v1.AdminService.ListBackups:output_type -> penstock.goclient.v1.ListBackupsResponse
+	60, // 119: penstock.goclient.v1.AdminService.VerifyBackup:output_type -> penstock.goclient.v1.VerifyBackupResponse
+	62, // 120: penstock.goclient.v1.AdminService.DeleteBackup:output_type -> penstock.goclient.v1.DeleteBackupResponse
+	66, // 121: penstock.goclient.v1.AdminService.CompactStorage:output_type -> penstock.goclient.v1.CompactStorageResponse
+	68, // 122: penstock.goclient.v1.AdminService.GetStorageStatus:output_type -> penstock.goclient.v1.GetStorageStatusResponse
+	99, // [99:123] is the sub-list for method output_type
+	75, // [75:99] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_penstock_goclient_v1_admin_service_proto_init() }
@@ -5708,27 +5497,27 @@ func file_penstock_goclient_v1_admin_service_proto_init() {
 		(*QueuePause_Group)(nil),
 		(*QueuePause_Key)(nil),
 	}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[34].OneofWrappers = []any{
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[31].OneofWrappers = []any{
 		(*PauseQueueRequest_Type)(nil),
 		(*PauseQueueRequest_Group)(nil),
 		(*PauseQueueRequest_Key)(nil),
 	}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[36].OneofWrappers = []any{
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[33].OneofWrappers = []any{
 		(*ResumeQueueRequest_Type)(nil),
 		(*ResumeQueueRequest_Group)(nil),
 		(*ResumeQueueRequest_Key)(nil),
 	}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[54].OneofWrappers = []any{}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[56].OneofWrappers = []any{}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[58].OneofWrappers = []any{}
-	file_penstock_goclient_v1_admin_service_proto_msgTypes[60].OneofWrappers = []any{}
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[51].OneofWrappers = []any{}
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[53].OneofWrappers = []any{}
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[55].OneofWrappers = []any{}
+	file_penstock_goclient_v1_admin_service_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_penstock_goclient_v1_admin_service_proto_rawDesc), len(file_penstock_goclient_v1_admin_service_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   70,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,90 +1,13 @@
-// What keeps a hundred open pages cheap: the history, and a status that may be a little old.
+// What keeps a hundred open pages cheap: shared answers, and a status that may be a little old.
 
 #include <string>
 
-#include "broker/api/admin/queue_history.h"
 #include "broker/api/admin/status_feed.h"
 #include "broker/api/shared_answers.h"
 #include "gtest/gtest.h"
 
 namespace penstock::broker {
 namespace {
-
-class HistoryTest : public ::testing::Test {
- protected:
-  QueueSample& AddQueue(const std::string& name) {
-    QueueSample& queue = queues_.emplace_back();
-    queue.id = QueueId(static_cast<uint32_t>(queues_.size()));
-    queue.name = name;
-    return queue;
-  }
-  void Step() {
-    history_.Sample(queues_, now_);
-    now_.wall += QueueHistory::kStep;
-    now_.elapsed += QueueHistory::kStep;
-  }
-  v1::GetQueueHistoryResponse Of(const std::string& name, uint64_t after = 0) {
-    v1::GetQueueHistoryResponse out;
-    history_.Show([&](std::string_view queue) { return queue.starts_with(name); }, after, now_, &out);
-    return out;
-  }
-
-  QueueHistory history_;
-  std::vector<QueueSample> queues_;
-  Now now_ = ManualClock().Read();
-};
-
-TEST_F(HistoryTest, RatesAreSinceThePointBeforeAndAddUp) {
-  for (const char* name : {"a1", "a2", "b"}) AddQueue(name).counters = {.available = 1, .enqueued_total = 1'000};
-  Step();
-  for (QueueSample& queue : queues_) queue.counters.enqueued_total += 50;
-  Step();
-  const auto points = Of("a").points();
-  ASSERT_EQ(points.size(), 2);
-  EXPECT_EQ(points[0].enqueue_rate(), 0);
-  EXPECT_EQ(points[1].enqueue_rate(), 10);
-  EXPECT_EQ(points[1].available(), 2);
-  EXPECT_EQ(Of("a", points[0].number()).points_size(), 1);
-}
-
-TEST_F(HistoryTest, AnUnchangedBacklogAgesUntilItsQueueIsDeleted) {
-  AddQueue("a").counters.available = 3;
-  queues_[0].oldest_available = ToMicros(now_.wall);
-  Step();
-  queues_.clear();
-  Step();
-  EXPECT_EQ(Of("a").points(1).available(), 3);
-  EXPECT_EQ(Of("a").points(1).oldest_seconds(), 10);
-  AddQueue("a").deleted = true;
-  Step();
-  EXPECT_EQ(Of("a").points_size(), 0);
-}
-
-TEST_F(HistoryTest, ThePastMovesWithAClockThatIsSet) {
-  AddQueue("a").counters.available = 1;
-  Step();
-  now_.wall -= absl::Hours(5);
-  Step();
-  const auto points = Of("a").points();
-  ASSERT_EQ(points.size(), 2);
-  EXPECT_EQ(points[0].time().seconds(), absl::ToUnixSeconds(now_.wall - 2 * QueueHistory::kStep));
-  EXPECT_EQ(points[1].number(), points[0].number() + 1);
-}
-
-TEST_F(HistoryTest, ItKeepsSoManyHoursAndQueues) {
-  AddQueue("old").counters.available = 1;
-  for (uint64_t i = 0; i < 2 * QueueHistory::kSteps; ++i) Step();
-  EXPECT_EQ(Of("old").points_size(), QueueHistory::kSteps);
-  for (size_t i = 1; i < QueueHistory::kQueuesMax; ++i) AddQueue("q" + std::to_string(i)).counters.available = 1;
-  Step();
-  AddQueue("late").counters.available = 1;
-  Step();
-  EXPECT_EQ(Of("late").points_size(), 0);
-  queues_.front().counters.available = 0;
-  for (int i = 0; i < 61; ++i) Step();
-  EXPECT_GT(Of("late").points_size(), 0);
-  EXPECT_EQ(Of("old").points_size(), 0);
-}
 
 // Takes questions, and answers them when it is told to.
 class SlowDoor final : public CommandDoor {
