@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from penstock import Client, Worker, _token, errors
-from penstock._token import Token
+from penstock import Client, Worker, errors
+from penstock._rpc import token as _token
+from penstock._rpc.token import Token
 from penstock.testing import TestBroker
 
 ANN = "pst_" + "a" * 43

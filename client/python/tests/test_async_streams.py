@@ -19,7 +19,7 @@ def test_open_streams_have_no_thread_each(
     direct: bool, penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if not direct:
-        monkeypatch.setattr("penstock._transport.direct.supports", lambda channel: False)
+        monkeypatch.setattr("penstock._rpc.transport.direct.supports", lambda channel: False)
 
     async def main() -> None:
         async with asyncio.timeout(PATIENCE), AsyncClient(penstock_broker.endpoint) as client:
@@ -49,7 +49,7 @@ def test_closing_ends_the_pause_before_a_reconnect(refusing_endpoint: str, monke
             pausing.set()
             return 2 * PATIENCE
 
-        monkeypatch.setattr("penstock._connection.Connection.pause", pause)
+        monkeypatch.setattr("penstock._rpc.connection.Connection.pause", pause)
         async with asyncio.timeout(PATIENCE), AsyncClient(refusing_endpoint) as client:
             watch = client.watch("1")
             first = asyncio.ensure_future(anext(watch, None))

@@ -57,7 +57,7 @@ def test_a_batch_sees_no_variable_of_a_task(is_async: bool, middleware: Any, mon
     def sent(context: Context) -> None:
         seen.append(context.headers["tenant"])
 
-    monkeypatch.setattr("penstock._outgoing._middleware", [add_tenant])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [add_tenant])
     with TestQueue(handlers) as tasks:
         default_client().enqueue_many(NewTask("q", "mail", 1, group=group) for group in "ab")
         tasks.run_until_idle()

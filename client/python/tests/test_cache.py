@@ -35,7 +35,7 @@ class Script:
     def __init__(self, monkeypatch: pytest.MonkeyPatch, *responses: Any) -> None:
         self.responses = list(responses)
         self.requests: list[bytes] = []
-        monkeypatch.setattr("penstock._intercept.current", self)
+        monkeypatch.setattr("penstock._rpc.intercept.current", self)
 
     def call(self, path: str, request: bytes) -> Any:
         self.requests.append(request)
@@ -185,7 +185,7 @@ def test_invalidation_and_fallback_follow_the_middleware(monkeypatch: pytest.Mon
         task.queue = task.options["group"] = "acme"
         return task
 
-    monkeypatch.setattr("penstock._outgoing._middleware", [route])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [route])
     script = Script(monkeypatch, pb.InvalidateCacheResponse(), MISS, FAILING, pb.GetCachedResultResponse(cached=OLD))
     first_day.options(cache=None).invalidate(2030, 5)
     first_day.enqueue(2030, 5).wait()
@@ -270,7 +270,8 @@ def test_defaults_are_filled_in_wherever_the_cache_is_set(penstock_broker: TestB
     assert client.enqueue(plain.with_args(), cache={"ttl": 60}) == sales.enqueue("emea")
     assert plain.invalidate()
     monkeypatch.setattr(
-        "penstock._outgoing._middleware", [lambda task: NewTask(task.queue, task.type, task.payload, cache={"ttl": 60})]
+        "penstock._producer.outgoing._middleware",
+        [lambda task: NewTask(task.queue, task.type, task.payload, cache={"ttl": 60})],
     )
     plain.enqueue()
     assert plain.invalidate()

@@ -11,8 +11,8 @@ import pytest
 
 import penstock
 from penstock import Context, Handlers, Worker, default_client, errors
-from penstock._checkpoint import Checkpoint
 from penstock._outcome import Limits, Outcome
+from penstock._worker.checkpoint import Checkpoint
 from penstock.testing import FakeContext, TestQueue
 from test_worker_core import frame, make, start
 from worker_support import PATIENCE, death_of

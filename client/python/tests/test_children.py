@@ -176,7 +176,7 @@ def test_a_child_is_kept_if_its_task_times_out_during_its_setup(tmp_path: Path) 
         @worker.on_start
         def slow():
             if multiprocessing.parent_process():
-                from penstock import _child
+                from penstock._processes import child as _child
                 import gc
                 child, = [each for each in gc.get_objects() if type(each) is _child._Child]
                 while not child._reason and not os.path.exists("first"): time.sleep(0.01)

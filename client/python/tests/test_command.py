@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from penstock import default_client
-from penstock._command import add_arguments
+from penstock._worker.command import add_arguments
 from worker_support import PATIENCE, is_running, until, worker_command
 
 pytestmark = pytest.mark.usefixtures("penstock_broker")
@@ -42,7 +42,7 @@ def test_too_many_stuck_handlers_end_the_command_although_threads_hang(tmp_path:
     source = (
         APP
         + """
-penstock._command._EXIT_WAIT = penstock._worker._HOOKS_WAIT = 0.1
+penstock._worker.command._EXIT_WAIT = penstock._worker.worker._HOOKS_WAIT = 0.1
 worker.on_stop(threading.Event().wait)
 """
     )

@@ -13,7 +13,7 @@ import grpc
 import penstock
 from penstock._proto import error_details_pb2 as details_pb
 from penstock._proto.task_service_pb2 import WatchTaskRequest
-from penstock._streams import Stream
+from penstock._rpc.streams import Stream
 
 
 def test_not_leader_opens_a_new_connection_and_drains_the_old_one() -> None:

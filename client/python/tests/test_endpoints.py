@@ -11,7 +11,7 @@ import pytest
 import penstock
 from penstock import errors
 from penstock._clock import monotonic
-from penstock._frames import Frame, Part
+from penstock._producer.frames import Frame, Part
 from penstock.testing import TestBroker
 from worker_support import PATIENCE
 

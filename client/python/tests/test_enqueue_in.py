@@ -143,7 +143,7 @@ def test_postgresql_in_autocommit_mode_needs_a_transaction(postgres: Postgres) -
 
 
 def test_middleware_and_trace_apply(database: sqlite3.Connection, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("penstock._outgoing._middleware", [lambda task: NewTask("other", task.type)])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [lambda task: NewTask("other", task.type)])
     with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(0xABC, 1, is_remote=True))):
         double.enqueue_in(database, 1)
     (row,) = rows(database)

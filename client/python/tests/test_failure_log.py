@@ -65,7 +65,7 @@ def test_only_an_interrupted_single_attempt_is_a_failure(
     stops: bool, attempts: int, penstock_broker: TestBroker, caplog: Log, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     worker, started, ended = Worker(queues=["q"], drain_grace=0), threading.Event(), threading.Event()
-    monkeypatch.setattr("penstock._session._AFTER_CANCEL", PATIENCE if stops else 0)
+    monkeypatch.setattr("penstock._worker.session._AFTER_CANCEL", PATIENCE if stops else 0)
 
     @worker.task(max_attempts=attempts)
     def charge(context: Context) -> None:

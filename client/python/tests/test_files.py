@@ -20,8 +20,8 @@ import pytest
 
 import penstock
 from penstock import Client, Context, File, NewTask, Worker, default_client, errors
-from penstock._outbox import Outbox
-from penstock._worker_core import WorkerCore
+from penstock._worker.outbox import Outbox
+from penstock._worker.worker_core import WorkerCore
 from penstock.testing import TestBroker
 from worker_support import PATIENCE, death_of, until
 

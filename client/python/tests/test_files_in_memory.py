@@ -190,7 +190,7 @@ def test_middleware_runs_before_the_upload(penstock_queue: TestQueue, monkeypatc
         task.options["files"]["a"] = b"changed"
         return task
 
-    monkeypatch.setattr("penstock._outgoing._middleware", [replace])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [replace])
     files = {"a": b"data"}
     assert default_client().enqueue("q", "t", files=files).open_file("a", input=True).read() == b"changed"
     assert files == {"a": b"data"}

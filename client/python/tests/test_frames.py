@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from penstock import Client
-from penstock._calls import Attempts
-from penstock._enqueue import ENQUEUE_MANY
-from penstock._frames import Frame, Frames, Part
+from penstock._producer.enqueue import ENQUEUE_MANY
+from penstock._producer.frames import Frame, Frames, Part
+from penstock._rpc.calls import Attempts
 from penstock.errors import DeadlineExceeded, InvalidArgument, PermissionDenied, Unauthenticated, Unavailable
 
 

@@ -130,7 +130,7 @@ def test_a_graph_goes_wherever_a_task_does(penstock_broker: TestBroker) -> None:
 
 
 def test_enqueue_middleware_sees_each_step(penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("penstock._outgoing._middleware", [])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [])
     penstock.on_enqueue(lambda task: NewTask(task.queue, task.type, task.payload, headers={"tenant": "acme"}))
     inner, outer = Workflow("inner"), Workflow("outer")
     inner.add(whoami.options(step_name="leaf"))

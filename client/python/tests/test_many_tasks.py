@@ -89,7 +89,7 @@ def test_halving_fits_a_small_limit_and_runs_middleware_once(monkeypatch: pytest
         return task
 
     seen: list[NewTask] = []
-    monkeypatch.setattr("penstock._outgoing._middleware", [count])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [count])
     limits = ("message=128KiB", "payload=48KiB", "result=48KiB", "checkpoint=48KiB")
     with TestBroker(*(f"--limits.{each}" for each in limits)) as broker:
         large: list[NewTask] = [NewTask("q", "t", bytes(40_000))] * 10

@@ -9,7 +9,7 @@ from multiprocessing import Pipe
 
 import pytest
 
-from penstock._message_pipe import receiver, sender
+from penstock._processes.message_pipe import receiver, sender
 
 
 def test_small_and_large_messages_arrive_in_order() -> None:

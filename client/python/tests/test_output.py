@@ -373,7 +373,7 @@ def test_errors_name_the_remedy() -> None:
 
 @with_broker
 def test_middleware_reads_a_numeric_cost_and_its_own_named_costs(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("penstock._outgoing._middleware", [])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [])
 
     @penstock.on_enqueue
     def double(task: penstock.NewTask) -> penstock.NewTask:

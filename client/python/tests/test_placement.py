@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 
-from penstock import Client, _enqueue
-from penstock._calls import Calls
-from penstock._placement import Placement
+from penstock import Client
+from penstock._producer import enqueue
 from penstock._proto import task_service_pb2 as pb
+from penstock._rpc.calls import Calls
+from penstock._rpc.placement import Placement
 from penstock._status import NotTaken
 
 _LIMIT = 30.0
@@ -39,7 +40,7 @@ def test_a_partition_without_a_leader_holds_up_no_other(monkeypatch: pytest.Monk
         return pb.EnqueueManyResponse(results=[{"task_id": "0000000000001"} for _ in queues])
 
     monkeypatch.setattr(Calls, "ask", ask)
-    monkeypatch.setattr(_enqueue, "ask_placement", lambda connection, way: Placement("mail"))
+    monkeypatch.setattr(enqueue, "ask_placement", lambda connection, way: Placement("mail"))
     with Client("127.0.0.1:1") as client:
         mails = [client.submit("mail", "work") for _ in range(10)]
         others = [client.submit("other", "work") for _ in range(10)]

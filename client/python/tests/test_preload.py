@@ -14,7 +14,8 @@ from typing import Any
 
 import pytest
 
-from penstock import _command, default_client
+from penstock import default_client
+from penstock._worker import command
 from services import Postgres
 from worker_support import PATIENCE, Program, death_of, is_running, python, until, worker_command
 
@@ -22,7 +23,7 @@ pytestmark = pytest.mark.usefixtures("penstock_broker")
 
 COMMON = """
 import multiprocessing, os, threading, time, penstock
-from penstock._preload import application, preloader
+from penstock._processes.preload import application, preloader
 worker = penstock.Worker(queues=["q"], processes=True, max_tasks_per_child=1)
 in_worker = multiprocessing.parent_process() is None
 def await_file(name):
@@ -212,7 +213,7 @@ def test_a_forced_child_leaves_the_processes_of_the_import_running(tmp_path: Pat
 
 
 def test_pre_still_abbreviates_prefetch() -> None:
-    _command.add_arguments(parser := argparse.ArgumentParser())
+    command.add_arguments(parser := argparse.ArgumentParser())
     assert parser.parse_args(["--pre", "3"]).prefetch == 3
 
 

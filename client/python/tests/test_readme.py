@@ -31,7 +31,7 @@ def test_examples_run_and_print_what_they_say(
 ) -> None:
     module = types.ModuleType("__main__" if page == "README.md" else "example")
     monkeypatch.setitem(sys.modules, module.__name__, module)
-    monkeypatch.setattr("penstock._outgoing._middleware", [])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [])
     for block in EXAMPLES[page]:
         expected = re.findall(r"print\(.*\)  # (.*)$", block, re.MULTILINE)
         exec(compile(block, page, "exec", dont_inherit=True), vars(module))

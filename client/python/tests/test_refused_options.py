@@ -40,7 +40,9 @@ def test_timeout_does_not_describe_a_task(describe: Callable[[], object]) -> Non
 
 
 def test_timeout_limits_a_call(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("penstock._outgoing._middleware", [lambda task: NewTask(task.queue, task.type, **task.options)])
+    monkeypatch.setattr(
+        "penstock._producer.outgoing._middleware", [lambda task: NewTask(task.queue, task.type, **task.options)]
+    )
     flow = Workflow("flow")
     flow.add(report)
     with Client(timeout=86_400) as client:

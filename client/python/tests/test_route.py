@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from penstock import errors
-from penstock._route import Route, read_addresses
+from penstock._rpc.route import Route, read_addresses
 
 A, B, C, OTHER = "a:1", "b:1", "c:1", "other:1"
 

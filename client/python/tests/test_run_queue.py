@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from penstock._proto import worker_service_pb2 as pb
-from penstock._run_queue import RunQueue
-from penstock._worker_core import Run
+from penstock._worker.run_queue import RunQueue
+from penstock._worker.worker_core import Run
 
 
 def run(name: str, type: str = "single") -> Run:

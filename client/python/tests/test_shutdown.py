@@ -16,7 +16,7 @@ from worker_support import PATIENCE, until
 
 @pytest.fixture
 def worker(penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch) -> Worker:
-    monkeypatch.setattr("penstock._session._AFTER_CANCEL", PATIENCE)
+    monkeypatch.setattr("penstock._worker.session._AFTER_CANCEL", PATIENCE)
     return Worker(queues=["q"], drain_grace=0)
 
 

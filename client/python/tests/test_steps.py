@@ -298,7 +298,7 @@ def test_a_map_sends_pages_within_the_message_limit_while_it_iterates() -> None:
 def test_a_map_resumes_although_middleware_changes_every_payload(
     worker: Worker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("penstock._outgoing._middleware", [])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [])
 
     @penstock.on_enqueue
     def add_nonce(task: NewTask) -> NewTask:

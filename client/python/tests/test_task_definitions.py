@@ -139,7 +139,7 @@ def test_every_type_in_the_client_api_is_exported() -> None:
 
 
 def test_enqueue_middleware_sees_every_enqueue(penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("penstock._outgoing._middleware", [])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [])
     worker, client = Worker(queues=["q"]), penstock_broker.client()
     child = Handlers("q").task("child", headers={"route": "a"})(latest)
     parent = worker.task("parent")(enqueue_child)

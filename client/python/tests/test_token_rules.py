@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from penstock import Client, Tls, Worker, errors
-from penstock._route import Route, is_loopback
-from penstock._token import Token
-from penstock._token_function import TokenFunction, _lifetime_of
+from penstock._rpc.route import Route, is_loopback
+from penstock._rpc.token import Token
+from penstock._rpc.token_function import TokenFunction, _lifetime_of
 from penstock.testing import TestBroker
 from worker_support import PATIENCE
 
@@ -55,9 +55,9 @@ def jwt(**claims: Any) -> str:
 @pytest.fixture
 def now(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     clock = [0.0]
-    monkeypatch.setattr("penstock._token_function.monotonic", lambda: clock[0])
-    monkeypatch.setattr("penstock._token_function.wall_time", lambda: clock[0])
-    monkeypatch.setattr("penstock._token_function._timer.call_at", lambda moment, function: None)
+    monkeypatch.setattr("penstock._rpc.token_function.monotonic", lambda: clock[0])
+    monkeypatch.setattr("penstock._rpc.token_function.wall_time", lambda: clock[0])
+    monkeypatch.setattr("penstock._rpc.token_function._timer.call_at", lambda moment, function: None)
     return clock
 
 
@@ -97,8 +97,8 @@ def test_the_lifetime_of_a_token(now: list[float]) -> None:
 
 
 def test_a_function_that_hangs_is_reported_and_called_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("penstock._token_function._INTERVAL", 0.0)
-    monkeypatch.setattr("penstock._token_function._TIMEOUT", 0.01)
+    monkeypatch.setattr("penstock._rpc.token_function._INTERVAL", 0.0)
+    monkeypatch.setattr("penstock._rpc.token_function._TIMEOUT", 0.01)
     entered, release = threading.Event(), threading.Event()
 
     def fetch() -> str:
@@ -111,7 +111,7 @@ def test_a_function_that_hangs_is_reported_and_called_again(monkeypatch: pytest.
     with pytest.raises(errors.Unauthenticated, match="did not return within"):
         token.renew(time.monotonic() + PATIENCE, lambda: False)
     assert entered.wait(PATIENCE)
-    monkeypatch.setattr("penstock._token_function._TIMEOUT", PATIENCE)
+    monkeypatch.setattr("penstock._rpc.token_function._TIMEOUT", PATIENCE)
     token.renew(time.monotonic() + PATIENCE, lambda: False)
     release.set()
     assert token.metadata() == (("authorization", "Bearer secret"),)

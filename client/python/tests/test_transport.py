@@ -12,8 +12,8 @@ import pytest
 
 from penstock import Context, NewTask, Worker, errors
 from penstock._proto import worker_service_pb2 as pb
-from penstock._transport import direct, pollers
-from penstock._transport.standard import Transport
+from penstock._rpc.transport import direct, pollers
+from penstock._rpc.transport.standard import Transport
 from penstock.testing import TestBroker
 from worker_support import PATIENCE
 
@@ -39,7 +39,7 @@ def test_calls_and_workers_need_no_threads_of_grpcio(
         start(thread)
 
     monkeypatch.setattr(threading.Thread, "start", record)
-    monkeypatch.setattr("penstock._link._ASK_AFTER", -1)  # health checks use the public API
+    monkeypatch.setattr("penstock._rpc.link._ASK_AFTER", -1)  # health checks use the public API
     worker, client = Worker(queues=["q"]), penstock_broker.client().as_async()
     worker.handler("t")(lambda payload: payload)
     with worker:

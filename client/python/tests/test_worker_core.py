@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from penstock._checkpoint import Checkpoint
 from penstock._outcome import Kind, Outcome
 from penstock._proto import worker_service_pb2 as pb
-from penstock._worker_core import CoreOptions, Run, WorkerCore
+from penstock._worker.checkpoint import Checkpoint
+from penstock._worker.worker_core import CoreOptions, Run, WorkerCore
 
 
 def make(**options: Any) -> WorkerCore:

@@ -28,7 +28,7 @@ def worker(penstock_broker: TestBroker) -> Worker:
 @pytest.mark.parametrize("reaction", ["stops", "ignores", "releases"])
 def test_a_shutdown_repeats_a_single_attempt_only_on_request(reaction: str, worker: Worker, monkeypatch: Any) -> None:
     started, ended = threading.Event(), threading.Event()
-    monkeypatch.setattr("penstock._session._AFTER_CANCEL", 0 if reaction == "ignores" else PATIENCE)
+    monkeypatch.setattr("penstock._worker.session._AFTER_CANCEL", 0 if reaction == "ignores" else PATIENCE)
 
     @worker.task(max_attempts=1)
     def charge(context: Context) -> None:

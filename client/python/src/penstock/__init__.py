@@ -6,9 +6,9 @@ from pkgutil import extend_path
 __path__ = extend_path(__path__, __name__)
 
 from penstock import errors
-from penstock._admin import Part, ScheduleSettings, Times
-from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
-from penstock._admin_client import Bulk, Queues, Schedules, Throttles
+from penstock._admin.admin import Part, ScheduleSettings, Times
+from penstock._admin.admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
+from penstock._admin.admin_client import Bulk, Queues, Schedules, Throttles
 from penstock._admin_models import (
     Backoff,
     BulkAction,
@@ -40,19 +40,15 @@ from penstock._admin_models import (
     ThrottleRate,
     ThrottleSettings,
 )
-from penstock._async_client import AsyncClient
-from penstock._async_stream import AsyncStream
 from penstock._cache.models import CacheLookup, Fetched
 from penstock._cache.policy import CachePolicy
-from penstock._client import Client
 from penstock._codecs.resolve import register_codec
-from penstock._connection import Endpoint
 from penstock._context import Context
 from penstock._current import TaskLogFilter, current_task
 from penstock._dead_events import DeadEvent
-from penstock._defaults import default_client
 from penstock._files.models import Destination, File, FileLink, FileSource, Readable, StoredFile, Upload, Writable
 from penstock._files.readers import AsyncFileReader, FileReader
+from penstock._handlers.registry import Handlers
 from penstock._health import Health
 from penstock._hooks import Failure
 from penstock._models import (
@@ -81,15 +77,19 @@ from penstock._models import (
     WorkflowStop,
 )
 from penstock._new_task import NewTask
-from penstock._operations import FinishedState, TaskChange, TaskFilter
 from penstock._options import CallOptions, EnqueueOptions
 from penstock._outcome import Cancelled, Reject, Release, Result, Retry, Snooze
-from penstock._outgoing import on_enqueue
 from penstock._output.models import OutputEnd, OutputEvent, OutputItem, OutputRestart, StreamLink
 from penstock._output.reader import AsyncOutputStream, OutputStream
-from penstock._registry import Handlers
+from penstock._producer.async_client import AsyncClient
+from penstock._producer.client import Client
+from penstock._producer.defaults import default_client
+from penstock._producer.operations import FinishedState, TaskChange, TaskFilter
+from penstock._producer.outgoing import on_enqueue
+from penstock._rpc.async_stream import AsyncStream
+from penstock._rpc.connection import Endpoint
+from penstock._rpc.streams import Stream
 from penstock._spool.directory import SpoolStatus
-from penstock._streams import Stream
 from penstock._task import Task
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds
@@ -98,8 +98,8 @@ from penstock._transactional.enqueue import aenqueue_all_in, aenqueue_in, enqueu
 from penstock._transactional.row import OutboxRow, outbox_row
 from penstock._version import __version__
 from penstock._warnings import ignore_warning
-from penstock._worker import Worker
-from penstock._worker_core import CancelReason
+from penstock._worker.worker import Worker
+from penstock._worker.worker_core import CancelReason
 from penstock._workflows.builder import Workflow
 from penstock._workflows.exceptions import ChildFailed, StepFailed, StepInterrupted, Suspended
 from penstock._workflows.graph import Step, StepOptions

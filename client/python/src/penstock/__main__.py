@@ -9,8 +9,9 @@ import sys
 import traceback
 from typing import Any
 
-from penstock import Handlers, Worker, _command
-from penstock._command import fail
+from penstock import Handlers, Worker
+from penstock._worker import command
+from penstock._worker.command import fail
 
 
 def find_worker(name: str) -> Worker:
@@ -59,11 +60,11 @@ def main() -> None:
     worker.add_argument(
         "worker", metavar="MODULE:WORKER", help="run this penstock.Worker or Handlers, such as shop.mail:worker"
     )
-    _command.add_arguments(worker)
+    command.add_arguments(worker)
     arguments = parser.parse_args()
     if "" not in sys.path and os.getcwd() not in sys.path:
         sys.path.insert(0, os.getcwd())
-    _command.run(lambda: _load(arguments.worker), vars(arguments))
+    command.run(lambda: _load(arguments.worker), vars(arguments))
 
 
 if __name__ == "__main__":

@@ -12,7 +12,6 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
 from penstock import _payload
-from penstock._checkpoint import Checkpoint, is_repeat
 from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._costs import checked_costs
@@ -24,10 +23,11 @@ from penstock._modes.mode import block_on
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import POSITIONAL_HEADER, EnqueueOptions
 from penstock._outcome import Cancelled, Limits, TooManyFollowUps
-from penstock._outgoing import write_follow_up
 from penstock._output.writer import Writer
+from penstock._producer.outgoing import write_follow_up
 from penstock._times import Seconds, to_datetime, to_seconds
-from penstock._worker_core import CancelReason
+from penstock._worker.checkpoint import Checkpoint, is_repeat
+from penstock._worker.worker_core import CancelReason
 from penstock.errors import FailedPrecondition, InvalidArgument
 
 if TYPE_CHECKING:

@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from penstock import _django_connections
 from penstock._context import Context
 from penstock._current import running
-from penstock._event_loop import EventLoop
 from penstock._outcome import Outcome
 from penstock._proto import task_pb2
+from penstock._worker import django_connections
+from penstock._worker.event_loop import EventLoop
 
 _log = logging.getLogger("penstock.worker")
 _BACKLOG_MAX = 10_000
@@ -113,7 +113,7 @@ class FailureHooks:
         for hooks, context, failure in iter(self._backlog.get, None):
             variables = contextvars.Context()
             variables.run(running.set, context)
-            variables.run(_django_connections.around, _call_logged, hooks, self._loop, context, failure)
+            variables.run(django_connections.around, _call_logged, hooks, self._loop, context, failure)
 
     def close(self, timeout: float) -> None:
         self._backlog.put(None)

@@ -10,8 +10,8 @@ from penstock._names import check_names, wrap_like
 from penstock._options import GRAPH, OPTION_NAMES, CallOptions, EnqueueOptions, override, without_timeout, write_task
 
 if TYPE_CHECKING:
-    from penstock._client import Client
-    from penstock._signature import Signature
+    from penstock._handlers.signature import Signature
+    from penstock._producer.client import Client
 
 
 class NewTask[R = Any]:

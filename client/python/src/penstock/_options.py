@@ -8,13 +8,14 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal, TypedDict, cast
 
-from penstock import _definitions, _payload
+from penstock import _payload
 from penstock._cache.policy import CachePolicy, fill_cache, sort_arguments
 from penstock._codecs.untyped import dumps_if_plain
 from penstock._convert import assign
 from penstock._costs import checked_costs, normalize_costs
 from penstock._files.models import FileSource
 from penstock._files.sources import add_files, parse_files, require_stored
+from penstock._handlers import definitions
 from penstock._names import check_names
 from penstock._proto import task_pb2 as task_pb
 from penstock._times import Seconds, set_duration, to_seconds
@@ -235,7 +236,7 @@ def write_task(queue: str, type_: str, payload: Any, options: Mapping[str, Any])
     """A TaskSpec on the wire. Its fields may come in any order, so that all but the payload is written once for many."""
     data, content_type, cached = None, _payload.JSON, options and options.get("cache")
     if type(payload) is dict and (cached or (data := dumps_if_plain(payload)) is None):
-        _definitions.check_payload(type_, payload)
+        definitions.check_payload(type_, payload)
     if data is None:
         data, content_type = _payload.encode(sort_arguments(payload) if cached else payload)
     if options:

@@ -8,20 +8,20 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, SupportsIndex, Unpack
 
 from penstock import _payload
-from penstock._admin import ScheduleSettings
-from penstock._client import Client
-from penstock._defaults import default_client
+from penstock._admin.admin import ScheduleSettings
+from penstock._handlers.periodic import Declaration
+from penstock._handlers.signature import Signature
 from penstock._models import TaskInfo
 from penstock._names import check_names
 from penstock._new_task import NewTask
 from penstock._options import OPTION_NAMES, POSITIONAL_HEADER, EnqueueOptions, check_name, fill_spec, override
-from penstock._periodic import Declaration
+from penstock._producer.client import Client
+from penstock._producer.defaults import default_client
+from penstock._producer.waits import awaited_result
 from penstock._proto import task_pb2 as task_pb
-from penstock._signature import Signature
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds
 from penstock._transactional.enqueue import aenqueue_in, enqueue_in
-from penstock._waits import awaited_result
 from penstock._workflows.graph import STEP_OPTIONS, StepOptions
 from penstock.errors import InvalidArgument
 

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from penstock import _call_sequence
 from penstock._cache import results
 from penstock._cache.models import CacheLookup
 from penstock._convert import read
-from penstock._frames import Part
-from penstock._waits import awaited_result
+from penstock._producer import call_sequence
+from penstock._producer.frames import Part
+from penstock._producer.waits import awaited_result
 
 if TYPE_CHECKING:
-    from penstock._async_client import AsyncClient
-    from penstock._client import Client
     from penstock._files.models import Destination, File, FileLink, StoredFile
     from penstock._files.readers import AsyncFileReader, FileReader
     from penstock._output.reader import AsyncOutputStream, OutputStream
+    from penstock._producer.async_client import AsyncClient
+    from penstock._producer.client import Client
     from penstock._times import Seconds
 
 
@@ -63,7 +63,7 @@ class TaskId[R](EnqueuedTask):
             result = awaited_result(self._client._wait(self, deadline, False, self._type), timeout, self._result)
         else:
             steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
-            result = _call_sequence.run(steps, lambda call: call()).value
+            result = call_sequence.run(steps, lambda call: call()).value
         return result
 
     def stream(self, *, after: int = 0, timeout: Seconds | None = None) -> OutputStream:
@@ -98,7 +98,7 @@ class AsyncTaskId[R](EnqueuedTask):
             result = awaited_result(await self._client._wait(self, deadline, False, self._type), timeout, self._result)
         else:
             steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
-            result = (await _call_sequence.run_async(steps, lambda call: call())).value
+            result = (await call_sequence.run_async(steps, lambda call: call())).value
         return result
 
     def stream(self, *, after: int = 0, timeout: Seconds | None = None) -> AsyncOutputStream:

@@ -8,9 +8,9 @@ import logging
 import threading
 from collections.abc import Callable
 
-from penstock import _fork
 from penstock._clock import monotonic
-from penstock._gevent import start_daemon
+from penstock._rpc import fork
+from penstock._rpc.gevent import start_daemon
 
 _log = logging.getLogger("penstock")
 
@@ -70,4 +70,4 @@ def _after_fork() -> None:
     _timer = Timer()
 
 
-_fork.reset_in_child(_after_fork)
+fork.reset_in_child(_after_fork)

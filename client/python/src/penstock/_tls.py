@@ -13,8 +13,8 @@ from typing import Any, Literal, NoReturn
 import grpc
 
 from penstock._names import suggest_names
-from penstock._route import is_loopback
-from penstock._token import FilePath, Token
+from penstock._rpc.route import is_loopback
+from penstock._rpc.token import FilePath, Token
 from penstock.errors import InvalidArgument
 
 _log = logging.getLogger("penstock")

@@ -143,7 +143,7 @@ def _process(context: Context, attributes: dict[str, Any], links: Sequence[trace
 
 def _record_failure(span: trace.Span, context: Context, error: BaseException) -> None:
     """A snooze, a suspension or a release is not a failure."""
-    from penstock._verdict import of_error  # which imports this module through Context
+    from penstock._worker.verdict import of_error  # which imports this module through Context
 
     outcome = of_error(error)
     if context._scheduler is not None:

@@ -8,8 +8,8 @@ import os
 import threading
 from typing import TYPE_CHECKING
 
-from penstock import _fork
 from penstock._clock import monotonic
+from penstock._rpc import fork
 
 if TYPE_CHECKING:
     from penstock._context import Context
@@ -24,7 +24,7 @@ ignored: set[str] = set()
 class _RateLimit:
     def __init__(self) -> None:
         self.reset()
-        _fork.reset_in_child(self.reset)
+        fork.reset_in_child(self.reset)
 
     def reset(self) -> None:
         self._lock = threading.Lock()

@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 @pytest.fixture
 def penstock_broker(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> Iterator[TestBroker]:
     """A broker for this test, to which clients, tasks and workers without an endpoint connect."""
-    from penstock import Client, _defaults
+    from penstock import Client
+    from penstock._producer import defaults
     from penstock.testing import TestBroker  # only where it is used
 
     with TestBroker() as broker:
@@ -22,12 +23,12 @@ def penstock_broker(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.Te
         monkeypatch.setenv("PENSTOCK_TLS", "0")
         # Django's settings may name a production broker. This variable also reaches child processes.
         monkeypatch.setenv("PENSTOCK_TEST_BROKER", "1")
-        if _defaults._create is not Client:
+        if defaults._create is not Client:
             monkeypatch.setenv("PENSTOCK_TEST_SPOOL_DIR", str(tmp_path_factory.mktemp("spool")))
-            monkeypatch.setattr(_defaults, "_client", None)
+            monkeypatch.setattr(defaults, "_client", None)
         yield broker
-        if _defaults._client is not None and _defaults._client._core.spool is not None:
-            _defaults._client.close(wait=False)  # or it would deliver to the broker of a later test
+        if defaults._client is not None and defaults._client._core.spool is not None:
+            defaults._client.close(wait=False)  # or it would deliver to the broker of a later test
 
 
 @pytest.fixture

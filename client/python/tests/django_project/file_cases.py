@@ -34,7 +34,7 @@ def test_a_form_field_with_several_files_is_refused(penstock_queue: TestQueue) -
 
 def test_a_source_may_be_closed_before_the_commit(penstock_queue: TestQueue, monkeypatch: pytest.MonkeyPatch) -> None:
     seen = []
-    monkeypatch.setattr("penstock._outgoing._middleware", [lambda task: seen.append(task.type) or task])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [lambda task: seen.append(task.type) or task])
     with atomic():
         with io.BytesIO(b"data") as source:
             enqueue_on_commit(NewTask("q", "committed", files={"a": source}))

@@ -71,7 +71,7 @@ def test_every_open_transaction_has_to_commit(enqueued: Types, rollback: str | N
 @pytest.mark.django_db
 def test_payload_and_context_are_those_of_the_call(penstock_queue: TestQueue, monkeypatch: pytest.MonkeyPatch) -> None:
     tenant = contextvars.ContextVar[str]("tenant")
-    monkeypatch.setattr("penstock._outgoing._middleware", [])
+    monkeypatch.setattr("penstock._producer.outgoing._middleware", [])
     penstock.on_enqueue(lambda task: NewTask(task.queue, task.type, task.payload, group=tenant.get()))
     payload = {}
     with atomic():

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import os
 
-from penstock import _outgoing
 from penstock._cache.policy import CachePolicy
-from penstock._calls import Method
 from penstock._convert import assign
 from penstock._files.sources import add_files, require_stored
-from penstock._frames import Part
 from penstock._new_task import NewTask, require_new_task
-from penstock._operations import Operation
+from penstock._producer import outgoing
+from penstock._producer.frames import Part
+from penstock._producer.operations import Operation
 from penstock._proto import task_service_pb2 as pb
+from penstock._rpc.calls import Method
 from penstock.errors import InvalidArgument
 
 _ENQUEUE = Method("TaskService/Enqueue", pb.EnqueueResponse)
@@ -54,7 +54,7 @@ def _invalidations_of(task: NewTask) -> list[pb.InvalidateCacheRequest]:
 
     def request_for(payload: object) -> pb.InvalidateCacheRequest:
         request = pb.InvalidateCacheRequest()
-        request.queue, _, spec, sources = _outgoing.write(task.queue, task.type, payload, options, None)
+        request.queue, _, spec, sources = outgoing.write(task.queue, task.type, payload, options, None)
         request.task.MergeFromString(spec)
         advice = "must be a penstock.File here; invalidate the result with its queue and key=task.cache.key"
         add_files(request.task, require_stored(sources or (), advice))

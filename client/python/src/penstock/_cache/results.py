@@ -9,17 +9,17 @@ from penstock import _payload
 from penstock._cache import operations
 from penstock._cache.models import Fetched
 from penstock._clock import monotonic
-from penstock._frames import nobody
 from penstock._models import TaskInfo
 from penstock._new_task import NewTask
+from penstock._producer.frames import nobody
+from penstock._producer.waits import result_of
 from penstock._proto import task_service_pb2 as pb
 from penstock._status import of_one_task, with_size_advice
-from penstock._waits import result_of
 from penstock.errors import DeadlineExceeded, Error, NotFound
 
 if TYPE_CHECKING:
-    from penstock._async_client import AsyncClient
-    from penstock._client import Client
+    from penstock._producer.async_client import AsyncClient
+    from penstock._producer.client import Client
 
 
 Steps = Generator[Callable[[], Any], Any, Fetched[Any]]

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import Message
 
-from penstock._calls import Method
 from penstock._clock import monotonic
 from penstock._modes.mode import Mode
 from penstock._modes.replies import Reply, start_call
 from penstock._proto import file_service_pb2 as pb
+from penstock._rpc.calls import Method
 from penstock._workflows.transport import Unparsed
 from penstock.errors import Error
 
 if TYPE_CHECKING:
-    from penstock._core import Core
+    from penstock._producer.core import Core
 
 _ABORT_TIMEOUT = 2.0
 

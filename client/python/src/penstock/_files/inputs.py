@@ -16,8 +16,8 @@ from penstock._status import is_definite
 from penstock.errors import Error
 
 if TYPE_CHECKING:
-    from penstock._core import Core
-    from penstock._frames import Part
+    from penstock._producer.core import Core
+    from penstock._producer.frames import Part
 
 
 class Inputs:

@@ -6,14 +6,15 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Any
 
-from penstock import _outgoing, _tracing
+from penstock import _tracing
 from penstock._clock import monotonic
-from penstock._core import Core, check_transaction
 from penstock._files.inputs import Inputs
-from penstock._frames import Part
 from penstock._modes.mode import Mode
 from penstock._new_task import NewTask, require_new_task
 from penstock._options import varint
+from penstock._producer import outgoing
+from penstock._producer.core import Core, check_transaction
+from penstock._producer.frames import Part
 from penstock._times import Seconds
 from penstock.errors import InvalidArgument
 
@@ -52,7 +53,7 @@ class AtomicEnqueue:
                     if index == _TASKS_MAX:
                         raise _too_many("more")
                     try:
-                        queue, type_, data, sources = _outgoing.write(
+                        queue, type_, data, sources = outgoing.write(
                             task.queue, task.type, task.payload, task.options, headers
                         )
                         if sources:

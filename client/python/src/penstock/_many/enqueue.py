@@ -8,29 +8,31 @@ from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from penstock import _intercept, _outgoing, _tracing
+from penstock import _tracing
 from penstock._clock import monotonic
-from penstock._core import check_transaction
-from penstock._django_connections import ask_enclosing_thread
-from penstock._enqueue import ENQUEUE_MANY, SEND_AGAIN, is_of_broker
 from penstock._files.channel import ClientChannel
 from penstock._files.models import File
 from penstock._files.sources import check_paths, with_files
 from penstock._files.upload import Uploads
-from penstock._frames import Part, nobody
 from penstock._modes.mode import Mode
 from penstock._modes.replies import start_call
 from penstock._new_task import NewTask, require_new_task
 from penstock._options import varint
+from penstock._producer import outgoing
+from penstock._producer.core import check_transaction
+from penstock._producer.enqueue import ENQUEUE_MANY, SEND_AGAIN, is_of_broker
+from penstock._producer.frames import Part, nobody
 from penstock._proto import task_service_pb2 as pb
+from penstock._rpc import intercept
 from penstock._status import is_definite, is_refused_for_now, of_one_task, with_size_advice
 from penstock._task_id import AsyncTaskId, TaskId, make_id
 from penstock._times import Seconds
+from penstock._worker.django_connections import ask_enclosing_thread
 from penstock.errors import Error, PartialEnqueue, TaskDead, Unauthenticated
 
 if TYPE_CHECKING:
-    from penstock._async_client import AsyncClient
-    from penstock._client import Client
+    from penstock._producer.async_client import AsyncClient
+    from penstock._producer.client import Client
 
 _TASKS_MAX = 1_000
 _BYTES_MAX = 1 << 20
@@ -83,7 +85,7 @@ class BulkEnqueue[Made: (TaskId[Any], AsyncTaskId[Any])]:
             async with self._uploads:
                 await self._store_all(items)
         except Exception as error:
-            if _intercept.current is not None and isinstance(error, TaskDead | AssertionError):  # from an inline task
+            if intercept.current is not None and isinstance(error, TaskDead | AssertionError):  # from an inline task
                 raise
             outcome = error
             raise self._stopped(error) from error
@@ -112,7 +114,7 @@ class BulkEnqueue[Made: (TaskId[Any], AsyncTaskId[Any])]:
                 await self._core.check_enclosing_transaction(is_open, task.type, self._timeout)
             self._span = _tracing.EnqueueSpan(task.queue, 1) if _tracing.enabled else None
         trace = self._span.headers if self._span else None
-        queue, type_, spec, sources = _outgoing.write(task.queue, task.type, task.payload, task.options, trace)
+        queue, type_, spec, sources = outgoing.write(task.queue, task.type, task.payload, task.options, trace)
         file_count = len(sources or ())
         size = len(spec) + file_count * _FILE_BYTES
         if self._bytes + size > _BYTES_MAX:
@@ -169,7 +171,7 @@ class BulkEnqueue[Made: (TaskId[Any], AsyncTaskId[Any])]:
         await self._store(batch[len(batch) // 2 :])
 
     async def _send(self, part: Part) -> Any:
-        if (backend := _intercept.current) is not None:
+        if (backend := intercept.current) is not None:
             specs = list(pb.EnqueueManyRequest.FromString(part.data).tasks)
             return await backend.aenqueue(specs) if self._mode.is_async else backend.enqueue(specs)
         for pause in self._core.spool.pauses_before(part) if self._core.spool else ():

@@ -7,21 +7,21 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Any
 
-from penstock import _intercept
-from penstock._calls import Calls, Method
 from penstock._clock import monotonic
 from penstock._convert import read
-from penstock._core import Core
 from penstock._models import TaskInfo
 from penstock._modes.mode import Mode
 from penstock._modes.replies import start_call
 from penstock._payload import decode_result
+from penstock._producer.core import Core
+from penstock._producer.waits import PIECE, WAIT, call_timeout, describe_unfinished, result_of
 from penstock._proto import task_service_pb2 as pb
 from penstock._proto.task_pb2 import TASK_STATE_COMPLETED
+from penstock._rpc import intercept
+from penstock._rpc.calls import Calls, Method
 from penstock._status import make_error
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds, set_duration
-from penstock._waits import PIECE, WAIT, call_timeout, describe_unfinished, result_of
 from penstock.errors import DeadlineExceeded, Error, NotFound
 
 _WAIT_TASKS = Method("TaskService/WaitTasks", pb.WaitTasksResponse)
@@ -60,7 +60,7 @@ async def wait_all(
 
 
 async def _wait_for_some(calls: Calls, mode: Mode, ids: list[str], deadline: float) -> list[pb.WaitTasksResponse.Entry]:
-    if (backend := _intercept.current) is not None and mode.is_async:
+    if (backend := intercept.current) is not None and mode.is_async:
         for task in ids:
             with contextlib.suppress(NotFound):  # its entry reports that
                 await backend.before_wait(task)

@@ -6,8 +6,8 @@ import contextlib
 from concurrent.futures import Future, InvalidStateError
 from typing import Any
 
-from penstock._calls import Call, Calls, GivesUp, Method
 from penstock._modes.mode import Mode
+from penstock._rpc.calls import Call, Calls, GivesUp, Method
 
 
 class Reply(Future[Any]):

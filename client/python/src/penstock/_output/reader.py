@@ -10,15 +10,15 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack
 
 from penstock import _payload, _timer
-from penstock._async_stream import AsyncStream
-from penstock._calls import Method
 from penstock._clock import monotonic
 from penstock._convert import assign, read
-from penstock._core import Core
 from penstock._models import TaskInfo
-from penstock._operations import Operation
 from penstock._output.models import OutputEnd, OutputEvent, OutputItem, OutputRestart, StreamLink
+from penstock._producer.core import Core
+from penstock._producer.operations import Operation
 from penstock._proto import output_service_pb2 as pb
+from penstock._rpc.async_stream import AsyncStream
+from penstock._rpc.calls import Method
 from penstock._times import Seconds
 from penstock.errors import DeadlineExceeded
 

@@ -9,13 +9,13 @@ from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from penstock._calls import Calls, Done, Method
-from penstock._checkpoint import Checkpoint
 from penstock._clock import monotonic
 from penstock._outcome import Limits, OutputRejected
 from penstock._proto import output_service_pb2 as pb
 from penstock._proto import throttle_service_pb2 as throttle_pb
-from penstock._worker_core import Run
+from penstock._rpc.calls import Calls, Done, Method
+from penstock._worker.checkpoint import Checkpoint
+from penstock._worker.worker_core import Run
 from penstock._workflows.transport import CALL_TIMEOUT, RETRY_DELAY, call_broker, is_transient
 from penstock.errors import Aborted, Error, FailedPrecondition
 

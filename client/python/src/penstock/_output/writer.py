@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import Message
 
-from penstock._checkpoint import Checkpoint
 from penstock._codecs.base import reject
 from penstock._codecs.untyped import dumps
 from penstock._costs import checked_costs
 from penstock._outcome import Cancelled, Outcome, OutputRejected
 from penstock._proto import output_service_pb2 as pb
+from penstock._worker.checkpoint import Checkpoint
 from penstock._workflows.call import enclosing_step
 from penstock.errors import Aborted, Error, FailedPrecondition, PayloadError
 

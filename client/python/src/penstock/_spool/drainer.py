@@ -8,14 +8,14 @@ import logging
 import os
 import threading
 
-from penstock import _fork, _intercept
-from penstock._calls import Calls
 from penstock._clock import monotonic
-from penstock._connection import Connection
-from penstock._enqueue import ENQUEUE_MANY
-from penstock._gevent import start_daemon
+from penstock._producer.enqueue import ENQUEUE_MANY
 from penstock._proto import task_service_pb2 as pb
-from penstock._protocol import OutdatedBroker
+from penstock._rpc import fork, intercept
+from penstock._rpc.calls import Calls
+from penstock._rpc.connection import Connection
+from penstock._rpc.gevent import start_daemon
+from penstock._rpc.protocol import OutdatedBroker
 from penstock._spool.batch import Batch
 from penstock._spool.directory import Directory
 from penstock._spool.handover import Handover
@@ -50,7 +50,7 @@ class Drainer:
 
     def start(self) -> None:
         """Idempotent. uWSGI's master leaves the delivery to its workers."""
-        self.deferred = _fork.in_uwsgi_master()
+        self.deferred = fork.in_uwsgi_master()
         if self.deferred or not self._started.acquire(blocking=False):
             return
         try:
@@ -67,7 +67,7 @@ class Drainer:
     def _stop(self, grace: float) -> None:
         if self._pid != os.getpid():  # a forked child inherits exit handlers
             return
-        if grace and not self._stopped.is_set() and _intercept.current is None:
+        if grace and not self._stopped.is_set() and intercept.current is None:
             # The warning below reports a failure. A call at exit may fail to start a thread.
             with contextlib.suppress(Error, RuntimeError):
                 self.flush(monotonic() + self._final_flush)
@@ -88,7 +88,7 @@ class Drainer:
         last_code = None
         while self._pid == os.getpid():  # a greenlet survives a fork
             try:
-                if _intercept.current is None:
+                if intercept.current is None:
                     self._pass(float("inf"))
                 last_code = None
             except Error as error:

@@ -7,18 +7,18 @@ import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
-from penstock import _intercept
-from penstock._calls import Calls
 from penstock._clock import monotonic, wall_time
-from penstock._enqueue import ENQUEUE_MANY
-from penstock._frames import Part
+from penstock._producer.enqueue import ENQUEUE_MANY
+from penstock._producer.frames import Part
 from penstock._proto import task_service_pb2 as pb
+from penstock._rpc import intercept
+from penstock._rpc.calls import Calls
+from penstock._rpc.token import FilePath
 from penstock._spool.directory import BLOCK_BYTES, Directory, SpoolStatus
 from penstock._spool.drainer import Drainer
 from penstock._spool.handover import await_handover
 from penstock._status import of_one_task
 from penstock._times import Seconds, to_seconds
-from penstock._token import FilePath
 from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, Unavailable
 
 _ORDER_POLL = 0.01
@@ -104,7 +104,7 @@ class Spool:
 
     def pauses_before(self, part: Part) -> Iterator[float]:
         """Keeps a plain enqueue with a FIFO key behind this client's spooled tasks. The caller sleeps for each value."""
-        if (file := self._directory.own_pending()) is None or _intercept.current is not None:
+        if (file := self._directory.own_pending()) is None or intercept.current is not None:
             return
         if not any(task.key for task in pb.EnqueueManyRequest.FromString(part.data).tasks):
             return
@@ -125,6 +125,6 @@ class Spool:
             raise self._directory.translate(error) from None
 
     def flush(self, deadline: float) -> SpoolStatus:
-        if _intercept.current is None:
+        if intercept.current is None:
             self.drainer.flush(deadline)
         return self.status()

@@ -6,11 +6,12 @@ from collections.abc import AsyncIterable, Iterable, Mapping
 from operator import length_hint
 from typing import Any
 
-from penstock import _intercept, _tracing
-from penstock._client import Client
+from penstock import _tracing
 from penstock._modes.mode import AWAITING, BLOCKING, block_on
 from penstock._new_task import NewTask, require_new_task
+from penstock._producer.client import Client
 from penstock._proto import task_pb2 as task_pb
+from penstock._rpc import intercept
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._transactional.check import check_row
 from penstock._transactional.drivers import Writer, split_rows
@@ -106,7 +107,7 @@ def _validated(task: NewTask[Any], trace: Mapping[str, str] | None, index: int |
 
 
 async def _require_transaction(writer: Writer, task: NewTask[Any]) -> None:
-    if _intercept.current is not None and writer.django_connection is None:
+    if intercept.current is not None and writer.django_connection is None:
         return
     if await writer.autocommits_async() if writer.is_async else writer.autocommits():
         raise FailedPrecondition(
@@ -119,7 +120,7 @@ async def _require_transaction(writer: Writer, task: NewTask[Any]) -> None:
 async def _write(writer: Writer, specs: list[task_pb.TaskSpec]) -> list[str]:
     rows = [to_row(spec) for spec in specs]
     uids = [row.uid for row in rows]
-    if (test_queue := _intercept.current) is None:
+    if (test_queue := intercept.current) is None:
         for chunk in split_rows(rows):
             inserted = writer.insert(chunk)
             if writer.is_async:

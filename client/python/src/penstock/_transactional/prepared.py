@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from penstock import _outgoing
-from penstock._client import Client
-from penstock._defaults import default_client
 from penstock._files.channel import ClientChannel
 from penstock._files.models import File
 from penstock._files.sources import Source, add_files, check_paths
 from penstock._files.upload import Uploads
 from penstock._modes.mode import Mode
 from penstock._new_task import NewTask
+from penstock._producer import outgoing
+from penstock._producer.client import Client
+from penstock._producer.defaults import default_client
 from penstock._proto import task_pb2 as task_pb
 from penstock.errors import InvalidArgument
 
@@ -30,7 +30,7 @@ class Prepared(NamedTuple):
 
 def prepare(task: NewTask[Any], trace: Mapping[str, str] | None) -> Prepared:
     """Applies the middleware. It needs no broker."""
-    _, _, data, sources = _outgoing.write(task.queue, task.type, task.payload, task.options, trace)
+    _, _, data, sources = outgoing.write(task.queue, task.type, task.payload, task.options, trace)
     spec = task_pb.TaskSpec.FromString(data)
     if sources and spec.HasField("signal") and spec.HasField("unique_key"):
         raise InvalidArgument("files: cannot be combined with both signal and unique_key", field="files")

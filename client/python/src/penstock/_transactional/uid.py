@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from penstock._async_client import AsyncClient
-from penstock._client import Client
-from penstock._defaults import default_client
+from penstock._producer.async_client import AsyncClient
+from penstock._producer.client import Client
+from penstock._producer.defaults import default_client
 from penstock._task_id import AsyncTaskId, TaskId
 
 

@@ -9,8 +9,8 @@ from concurrent.futures import Future
 from typing import Any
 
 from penstock._clock import monotonic
-from penstock._loop import running_loop, waiter
 from penstock._proto import workflow_service_pb2 as pb
+from penstock._rpc.loop import running_loop, waiter
 from penstock._workflows.call import Branch, Call, enclosing_step
 from penstock._workflows.exceptions import Suspended
 from penstock._workflows.fan_out import PAGE_TASKS

@@ -9,10 +9,10 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from concurrent.futures import Future
 from typing import Any
 
-from penstock import _django_connections
 from penstock._context import Context
 from penstock._modes.mode import block_on
 from penstock._outcome import Cancelled
+from penstock._worker import django_connections
 from penstock._workflows.call import Branch
 from penstock._workflows.runtime import Runtime, timed_out
 
@@ -57,8 +57,8 @@ class Blocking(Runtime):
             except BaseException as error:
                 result.set_exception(error)
             finally:
-                if _django_connections.is_set_up():
-                    _django_connections._close(everything=True)
+                if django_connections.is_set_up():
+                    django_connections._close(everything=True)
 
         thread = threading.Thread(target=contextvars.copy_context().run, args=(run,), name="penstock-step", daemon=True)
         thread.start()

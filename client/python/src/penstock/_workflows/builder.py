@@ -8,17 +8,17 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Concatenate, Unpack, overload
 
 from penstock import _payload
-from penstock._client import Client
 from penstock._codecs.base import Codec, parts_of
 from penstock._codecs.containers import Array
 from penstock._codecs.plain import ANY, MissingType
 from penstock._codecs.resolve import codec_for, needs_type
 from penstock._codecs.unions import Nullable
 from penstock._convert import assign
-from penstock._defaults import default_client
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, require_new_task
 from penstock._options import GRAPH, CallOptions, EnqueueOptions, check_name, without_timeout
+from penstock._producer.client import Client
+from penstock._producer.defaults import default_client
 from penstock._proto import task_pb2 as pb
 from penstock._task import Task
 from penstock._task_id import AsyncTaskId, TaskId

@@ -9,7 +9,7 @@ from typing import NoReturn
 from penstock import _payload
 from penstock._convert import assign
 from penstock._new_task import NewTask
-from penstock._outgoing import write_follow_up
+from penstock._producer.outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows import stops
 from penstock._workflows.history import has_ended

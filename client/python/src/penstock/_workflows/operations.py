@@ -6,11 +6,11 @@ import uuid
 from typing import Any
 
 from penstock import _payload
-from penstock._calls import Method
 from penstock._convert import read
-from penstock._lookup import Key
-from penstock._operations import GET_WORKFLOW, Operation, nothing
+from penstock._producer.lookup import Key
+from penstock._producer.operations import GET_WORKFLOW, Operation, nothing
 from penstock._proto import workflow_service_pb2 as pb
+from penstock._rpc.calls import Method
 from penstock._workflows.models import WorkflowInfo
 
 _SIGNAL = Method("WorkflowService/SignalTask", pb.SignalTaskResponse)

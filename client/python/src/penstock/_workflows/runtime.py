@@ -12,10 +12,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from concurrent.futures import Future
 from typing import Any, NoReturn
 
-from penstock import _django_connections, _payload
+from penstock import _payload
 from penstock._clock import monotonic
 from penstock._codecs.hazards import Dropped, dropped_fields
 from penstock._convert import read
+from penstock._handlers.signature import ReturnType
 from penstock._models import TaskError
 from penstock._new_task import NewTask
 from penstock._outcome import (
@@ -32,12 +33,12 @@ from penstock._outcome import (
     too_large,
     unawaited_attach,
 )
-from penstock._outgoing import write_follow_up
+from penstock._producer.outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
-from penstock._signature import ReturnType
 from penstock._times import Seconds, set_duration, to_seconds, to_timedelta
-from penstock._verdict import of_error
-from penstock._wire import set_delay
+from penstock._worker import django_connections
+from penstock._worker.verdict import of_error
+from penstock._worker.wire import set_delay
 from penstock._workflows import failures, run_options, stops
 from penstock._workflows.call import Body, Branch, Call, enclosing_step
 from penstock._workflows.children import child_task
@@ -415,7 +416,7 @@ class Runtime(ABC):
 
     def _calling(self, name: str, kind: pb.StepKind) -> contextlib.AbstractContextManager[Call]:
         branch = self._check_caller(name, kind)
-        if _django_connections.in_atomic_block():
+        if django_connections.in_atomic_block():
             self._journal.refuse(name, _ATOMIC)
         return self._scheduler.calling(name, kind, branch)
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from penstock._convert import assign
 from penstock._new_task import NewTask
-from penstock._outgoing import write_follow_up
+from penstock._producer.outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._times import Seconds, set_duration, to_seconds
 from penstock._workflows.children import child_task

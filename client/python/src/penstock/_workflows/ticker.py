@@ -13,7 +13,7 @@ from collections.abc import Callable
 from penstock import _timer
 from penstock._clock import monotonic
 from penstock._context import Context
-from penstock._loop import running_loop
+from penstock._rpc.loop import running_loop
 from penstock._workflows import loop_hooks
 
 # A task that only ever yields to the loop holds up the others for this many turns.

@@ -10,8 +10,8 @@ from multiprocessing.connection import Connection
 from typing import Any
 
 from penstock import _timer
-from penstock._calls import Calls, Done, GivesUp, Method
 from penstock._clock import monotonic
+from penstock._rpc.calls import Calls, Done, GivesUp, Method
 from penstock._status import is_refused_for_now
 from penstock.errors import DeadlineExceeded, Error, Unauthenticated, Unavailable
 

@@ -15,11 +15,11 @@ from typing import Any
 
 from kombu.exceptions import OperationalError
 
-from penstock import _protocol
-from penstock._backoff import pause
 from penstock._clock import monotonic
-from penstock._token import Token, TokenUnavailable
-from penstock._token_function import TokenFunction
+from penstock._rpc import protocol as _protocol
+from penstock._rpc.backoff import pause
+from penstock._rpc.token import Token, TokenUnavailable
+from penstock._rpc.token_function import TokenFunction
 from penstock.celery._response import Response, read_response
 from penstock.celery._settings import DEFAULT_PORT, Settings
 from penstock.celery._threads import is_readable

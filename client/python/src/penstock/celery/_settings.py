@@ -10,8 +10,8 @@ from typing import Any
 from celery.exceptions import ImproperlyConfigured
 from kombu.utils.url import url_to_parts
 
+from penstock._rpc.token import Token, TokenOption
 from penstock._tls import Tls, check_plaintext, tls_from_environment
-from penstock._token import Token, TokenOption
 from penstock.errors import InvalidArgument
 
 DEFAULT_PORT = 7423

@@ -16,8 +16,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from penstock._backoff import pause
 from penstock._clock import monotonic
+from penstock._rpc.backoff import pause
 from penstock.celery._settings import Settings
 
 log = logging.getLogger("penstock.celery")

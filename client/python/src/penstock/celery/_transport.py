@@ -15,8 +15,8 @@ from typing import Any
 from celery.exceptions import ImproperlyConfigured
 from kombu.transport import base
 
-from penstock._backoff import pause
 from penstock._clock import monotonic
+from penstock._rpc.backoff import pause
 from penstock.celery import _flower
 from penstock.celery._channel import Channel
 from penstock.celery._http import BrokerUnavailable, Http

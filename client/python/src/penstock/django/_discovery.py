@@ -11,9 +11,9 @@ from django.apps import apps
 from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import module_has_submodule
 
-from penstock._registry import Handlers, _live
+from penstock._handlers.registry import Handlers, _live
 from penstock._task import Task
-from penstock._worker import Worker
+from penstock._worker.worker import Worker
 from penstock.django._settings import read_settings
 
 project = Handlers()

@@ -14,17 +14,18 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils.asyncio import async_unsafe
 
-from penstock import _intercept, _tracing
-from penstock._client import Client
-from penstock._defaults import default_client
-from penstock._django_connections import enqueues_immediately
-from penstock._enqueue import Waiter
-from penstock._frames import Part
+from penstock import _tracing
 from penstock._modes.mode import BLOCKING, block_on
 from penstock._new_task import NewTask
+from penstock._producer.client import Client
+from penstock._producer.defaults import default_client
+from penstock._producer.enqueue import Waiter
+from penstock._producer.frames import Part
 from penstock._proto.task_pb2 import TaskSpec
 from penstock._proto.task_service_pb2 import EnqueueManyRequest
+from penstock._rpc import intercept
 from penstock._transactional.prepared import prepare, upload
+from penstock._worker.django_connections import enqueues_immediately
 from penstock.errors import DeadlineExceeded, Error, ResourceExhausted, TaskDead, Unavailable
 
 _log = logging.getLogger("penstock.django")
@@ -99,13 +100,13 @@ def pending_notes() -> Iterator[Any]:
 def awaits_commit(database: BaseDatabaseWrapper) -> bool:
     """Whether the application has a block open whose end `after_commit` notices with `in_tests`."""
     own = [block for block in database.atomic_blocks if not _is_of_test(block)]
-    return bool(own) and (own[0] is database.atomic_blocks[0] or own[0].savepoint or _intercept.current is not None)
+    return bool(own) and (own[0] is database.atomic_blocks[0] or own[0].savepoint or intercept.current is not None)
 
 
 def _commit_savepoint(database: BaseDatabaseWrapper, savepoint: str) -> None:
     """Inside a test's transaction, the application's outermost block is a savepoint."""
     type(database).savepoint_commit(database, savepoint)
-    if _intercept.current is None and database.atomic_blocks and all(map(_is_of_test, database.atomic_blocks)):
+    if intercept.current is None and database.atomic_blocks and all(map(_is_of_test, database.atomic_blocks)):
         for _, callback, _ in list(database.run_on_commit):
             if isinstance(callback, OnCommit) and callback.in_tests:
                 callback()
@@ -136,7 +137,7 @@ def in_transaction(database: BaseDatabaseWrapper) -> bool:
     """Under a `TestQueue`, the transaction that Django wraps around a test does not count."""
     if not database.in_atomic_block:
         return database.connection is not None and not database.autocommit
-    return _intercept.current is None or not all(map(_is_of_test, database.atomic_blocks))
+    return intercept.current is None or not all(map(_is_of_test, database.atomic_blocks))
 
 
 class OnCommit:
@@ -148,7 +149,7 @@ class OnCommit:
         self._alias = alias
         self._pending = pending
         self._enqueue = enqueue
-        self.interceptor = _intercept.current
+        self.interceptor = intercept.current
         self.errors: list[Exception] | None = None  # shared by the callbacks of a real commit
 
     @property

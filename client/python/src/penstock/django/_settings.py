@@ -11,9 +11,9 @@ from typing import Any
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 
-from penstock._connection import Tls
 from penstock._names import nearest
-from penstock._worker import Worker
+from penstock._rpc.connection import Tls
+from penstock._worker.worker import Worker
 
 _CONNECTION = ("ENDPOINT", "TOKEN", "TOKEN_FILE", "TLS")
 _CLIENT = ("TIMEOUT", "FAIL_FAST", "SPOOL_DIR", "SPOOL_MAX_BYTES", "SPOOL_TIMEOUT")

@@ -14,7 +14,7 @@ from django.tasks.base import TaskError
 from django.utils import timezone
 
 from penstock import _models as models
-from penstock._waits import describe_dead_reason
+from penstock._producer.waits import describe_dead_reason
 
 ID_HEADER = "django-result-id"
 """The ID of a result that was returned before its task was enqueued."""

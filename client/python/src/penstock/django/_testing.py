@@ -10,8 +10,8 @@ from unittest import mock
 from django.apps import apps
 from django.db import transaction
 
-from penstock import _intercept
-from penstock._registry import Handlers
+from penstock._handlers.registry import Handlers
+from penstock._rpc import intercept
 from penstock.django._discovery import discover, project
 from penstock.django._on_commit import OnCommit, in_transaction
 
@@ -30,7 +30,7 @@ def test_project() -> Iterator[Handlers]:
         if not in_transaction(database) and not database.needs_rollback:
             # Django has already dropped the callbacks of blocks that rolled back.
             for _, callback, _ in list(database.run_on_commit):
-                if isinstance(callback, OnCommit) and callback.interceptor is _intercept.current:
+                if isinstance(callback, OnCommit) and callback.interceptor is intercept.current:
                     callback()
 
     with mock.patch.object(transaction.Atomic, "__exit__", exit_block):

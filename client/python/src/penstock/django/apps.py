@@ -7,8 +7,8 @@ from typing import Any
 from django.apps import AppConfig
 from django.core.signals import setting_changed
 
-from penstock import _defaults
-from penstock._client import Client
+from penstock._producer import defaults
+from penstock._producer.client import Client
 from penstock.django._settings import read_settings
 
 
@@ -26,4 +26,4 @@ class PenstockConfig(AppConfig):
 def _configure(setting: str = "PENSTOCK", **_: Any) -> None:
     if setting == "PENSTOCK":
         read_settings()  # report mistakes at startup
-        _defaults.configure(lambda: Client(**read_settings().client))
+        defaults.configure(lambda: Client(**read_settings().client))

@@ -16,11 +16,11 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 
 from penstock import _payload
-from penstock._defaults import default_client
-from penstock._django_connections import enqueues_immediately
 from penstock._models import TaskInfo
 from penstock._new_task import NewTask
 from penstock._options import EnqueueOptions
+from penstock._producer.defaults import default_client
+from penstock._worker.django_connections import enqueues_immediately
 from penstock.django._discovery import discover, project
 from penstock.django._on_commit import (
     after_commit,

@@ -12,10 +12,10 @@ from typing import Any
 
 import grpc
 
-from penstock._client import Client
 from penstock._clock import GrpcTimeout, monotonic
 from penstock._convert import assign
 from penstock._names import suggest_names
+from penstock._producer.client import Client
 from penstock._proto import dev_service_pb2 as pb
 from penstock._status import error_of
 from penstock._times import Seconds, to_datetime, to_seconds

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Unpack
 
 from penstock import _payload
-from penstock._checkpoint import Checkpoint
 from penstock._context import Context, checked_progress
 from penstock._files.handler import HandlerFiles
 from penstock._files.models import FileSource
@@ -18,7 +17,8 @@ from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import EnqueueOptions, fill_spec
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import worker_service_pb2 as worker_pb
-from penstock._worker_core import CancelReason
+from penstock._worker.checkpoint import Checkpoint
+from penstock._worker.worker_core import CancelReason
 from penstock.testing._steps import MemorySteps
 
 

@@ -7,12 +7,12 @@ import sys
 from contextlib import ExitStack
 from typing import Any, Unpack
 
-from penstock import _intercept
 from penstock._convert import read
+from penstock._handlers.registry import Handlers
 from penstock._models import TaskInfo
 from penstock._new_task import NewTask
 from penstock._options import EnqueueOptions
-from penstock._registry import Handlers
+from penstock._rpc import intercept
 from penstock._task import Task
 from penstock._times import Seconds, to_seconds
 from penstock.testing._matching import Pattern, describe
@@ -40,8 +40,8 @@ class TestQueue:
 
             self._runner.handlers.append(self._cleanup.enter_context(test_project()))
             self._runner.django = True
-        self._cleanup.callback(setattr, _intercept, "current", _intercept.current)
-        _intercept.current = self._runner
+        self._cleanup.callback(setattr, intercept, "current", intercept.current)
+        intercept.current = self._runner
         return self
 
     def __exit__(self, *error: object) -> None:
@@ -97,5 +97,5 @@ class TestQueue:
         self._store.advance(datetime.timedelta(seconds=seconds))
 
     def _require_active(self) -> None:
-        if _intercept.current is not self._runner:
+        if intercept.current is not self._runner:
             raise RuntimeError("this TestQueue is not active; run tasks inside `with TestQueue() as queue:`")

@@ -15,19 +15,19 @@ from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import Any
 
-from penstock import _registry
-from penstock._attempt import run_inline, run_inline_async
-from penstock._binding import BoundHandler
 from penstock._context import Context
 from penstock._convert import read
 from penstock._current import running
+from penstock._handlers import registry
+from penstock._handlers.binding import BoundHandler
+from penstock._handlers.registry import Handlers
 from penstock._models import TaskInfo
 from penstock._outcome import Outcome
+from penstock._producer.waits import result_of
 from penstock._proto import file_service_pb2 as file_pb
 from penstock._proto import task_pb2 as pb
 from penstock._proto import task_service_pb2 as service_pb
-from penstock._registry import Handlers
-from penstock._waits import result_of
+from penstock._worker.attempt import run_inline, run_inline_async
 from penstock.errors import DeadlineExceeded, NotFound, TaskDead
 from penstock.testing._files import create_link
 from penstock.testing._steps import NotModeled
@@ -62,7 +62,7 @@ class Runner:
         self._inline = inline
         self.django = False
 
-    # The interface of `_intercept`.
+    # The interface of `intercept`.
 
     def enqueue(self, specs: list[pb.TaskSpec], uids: Sequence[str] = ()) -> list[service_pb.EnqueueResult]:
         results = self._store.add(specs, uids)
@@ -162,7 +162,7 @@ class Runner:
         if runnable[0].spec.HasField("workflow"):
             raise NotModeled(f"running a graph ({type_})")
         preferred = (handlers._resolve().get(type_) for handlers in self.handlers)
-        handler = next(filter(None, preferred), None) or _registry.find_handler(type_)
+        handler = next(filter(None, preferred), None) or registry.find_handler(type_)
         if handler is None:
             raise LookupError(f"no handler for task type {type_!r}; import its module or pass it to TestQueue(...)")
         tasks = self._store.next_runnable(handler.batch_size or 1, type_)

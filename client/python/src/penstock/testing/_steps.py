@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from penstock import _intercept
 from penstock._outcome import Limits
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._proto.task_pb2 import Task
+from penstock._rpc import intercept
 from penstock._workflows.history import MARKER
 from penstock.testing._files import MemoryFiles
 from penstock.testing._output import RecordedOutput
@@ -61,7 +61,7 @@ class MemorySteps:
         self.files.on_new_attempt(task_id, {step.name for step in steps if step.state == pb.STEP_STATE_COMPLETED})
 
     def file_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
-        done(_intercept.answer(lambda: self.files.call(method, request, lambda _: run)))
+        done(intercept.answer(lambda: self.files.call(method, request, lambda _: run)))
 
     def step_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
         if method == "ReadSteps":

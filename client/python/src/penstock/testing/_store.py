@@ -10,13 +10,13 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
-from penstock._checkpoint import Checkpoint
 from penstock._context import Context
 from penstock._outcome import Outcome
 from penstock._proto import task_pb2 as pb
 from penstock._proto import task_service_pb2 as service_pb
 from penstock._proto import worker_service_pb2 as worker_pb
 from penstock._times import to_datetime
+from penstock._worker.checkpoint import Checkpoint
 from penstock.errors import FailedPrecondition, InvalidArgument, NotFound
 from penstock.testing._steps import MemorySteps, NotModeled
 

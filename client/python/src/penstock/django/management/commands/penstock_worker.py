@@ -8,8 +8,8 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 from django.db import connections
 
-from penstock import _command
-from penstock._worker import Worker
+from penstock._worker import command
+from penstock._worker.worker import Worker
 from penstock.django._discovery import discover
 from penstock.django._settings import read_settings
 
@@ -20,14 +20,14 @@ class Command(BaseCommand):
     requires_system_checks = ()
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        _command.add_arguments(parser)
+        command.add_arguments(parser)
         parser.add_argument("--skip-checks", action="store_true", help="skip Django's system checks")
         # Abbreviations of Django's --force-color from before --force-preload.
         abbreviations = ("--f", "--fo", "--for", "--forc", "--force", "--force-")
         parser.add_argument(*abbreviations, dest="force_color", action="store_true", help=SUPPRESS)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        _command.run(lambda: self._load(skip_checks=options["skip_checks"]), options)
+        command.run(lambda: self._load(skip_checks=options["skip_checks"]), options)
 
     def _load(self, *, skip_checks: bool) -> Worker:
         if not skip_checks:

@@ -1,0 +1,1 @@
+"""The clients' calls about queues, schedules, throttles and bulk jobs."""

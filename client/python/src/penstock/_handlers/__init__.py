@@ -1,0 +1,1 @@
+"""Registers functions as handlers, and maps their signatures to payloads."""

@@ -1,0 +1,1 @@
+"""Connections to brokers, and the calls and streams on them."""
