@@ -22,9 +22,9 @@ class Release:
         run("kubectl", "config", "set-context", "--current", f"--namespace={self.namespace}")
         directory.mkdir()
 
-    def upgrade(self, *items: str, wait: bool = True, reuse: str = "--reset-then-reuse-values") -> str:
+    def upgrade(self, *items: str, wait: bool = True) -> str:
         """Installs or upgrades the release, and keeps its earlier values."""
-        flags = ["--install", reuse, *settings(*plaintext_for(self.chart), *items)]
+        flags = ["--install", "--reset-then-reuse-values", *settings(*plaintext_for(self.chart), *items)]
         return run("helm", "upgrade", "penstock", self.chart, *flags, *(WAIT if wait else ()))
 
     def use_next_version(self) -> None:

@@ -14,7 +14,7 @@ from urllib.parse import parse_qs, urlsplit
 import yaml
 
 from local_cluster import free_ports
-from tools import BIN, CHART, PLAINTEXT, ROOT, CommandError, Json, eventually, released_chart, render, run, settings
+from tools import BIN, CHART, PLAINTEXT, ROOT, CommandError, Json, eventually, render, run, settings
 
 EVERYTHING = (
     *("cluster", "secure", "workers", "cluster.tls.secretName=peers", "backup.enabled=true", "offsite"),
@@ -203,14 +203,6 @@ class Values(unittest.TestCase):
         if os.environ.get("PENSTOCK_REWRITE_GOLDEN"):
             file.write_text("".join(re.findall(r"#.*\n", file.read_text())) + yaml.safe_dump(table, sort_keys=False))
         self.assertEqual(yaml.safe_load(file.read_text()), table, "run this test with PENSTOCK_REWRITE_GOLDEN=1")
-
-    def test_reuse_values_needs_no_new_defaults(self) -> None:
-        """With --reuse-values, Helm takes the defaults from the installed chart."""
-        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        chart = shutil.copytree(CHART, directory / "chart")
-        shutil.copy(released_chart(directory) / "values.yaml", chart)
-        for items in ((), ("cluster", "workers", "relay", "backup.enabled=true"), (*EVERYTHING, "extras")):
-            self.assertEqual(render(*items, chart=chart), render(*items))
 
     def test_the_config_map_has_the_off_site_script(self) -> None:
         script = render("offsite")["ConfigMap/penstock-offsite"]["data"]["penstock-offsite"]

@@ -55,7 +55,7 @@ class Rollout(KubernetesTest):
                 for name in members:
                     self.stop(release, name)
                 changes = "image.tag=next,cluster.etcd.resources.requests.cpu=300m"
-                upgrade = pool.submit(release.upgrade, changes, reuse="--reuse-values")
+                upgrade = pool.submit(release.upgrade, changes)
                 eventually("both are replaced", lambda: replaced(release) and replaced(release, "etcd"))
                 for name in members:
                     release.expect_log("rollout", f"{name} is not running")

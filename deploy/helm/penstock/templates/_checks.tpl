@@ -66,7 +66,7 @@
 
 {{/* (values) */}}
 {{- define "penstock.checkBackups" -}}
-{{- $offsite := .backup.offsite | default dict -}}
+{{- $offsite := .backup.offsite -}}
 {{- if and (or .backup.every $offsite.enabled) (not .backup.enabled) -}}
   {{- fail "backup.every and backup.offsite.enabled require backup.enabled" -}}
 {{- else if and (or $offsite.enabled .restore.offsite) (not (and $offsite.remote $offsite.secretName)) -}}
@@ -80,9 +80,9 @@
 
 {{/* (values) A NetworkPolicy does not count as protection, because not every network plug-in enforces it. */}}
 {{- define "penstock.checkProtection" -}}
-{{- if and (not .tls.secretName) (not (.insecure).allowPlaintext) -}}
+{{- if and (not .tls.secretName) (not .insecure.allowPlaintext) -}}
   {{- fail "without TLS and authentication, every pod that can connect could read and run all tasks; set tls.secretName, and access.secretName or tls.clientAuth, or, if the network is trusted, set insecure.allowPlaintext" -}}
-{{- else if and .tls.secretName (not (or .access.secretName .tls.clientAuth (.insecure).allowUnauthenticated)) -}}
+{{- else if and .tls.secretName (not (or .access.secretName .tls.clientAuth .insecure.allowUnauthenticated)) -}}
   {{- fail "TLS alone does not authenticate callers, so every pod that can connect could read and run all tasks; set access.secretName or tls.clientAuth, or, if the network is trusted, set insecure.allowUnauthenticated" -}}
 {{- else if and .cluster.enabled .access.secretName (not .cluster.tls.secretName) -}}
   {{- fail "a cluster with access.secretName requires cluster.tls.secretName, because the replication port bypasses the access file" -}}
@@ -100,10 +100,10 @@
 {{- $etcd := .cluster.etcd -}}
 {{- include "penstock.checkTls" .tls -}}
 {{- include "penstock.checkBackups" . -}}
-{{- if (.ingress).enabled }}{{ include "penstock.checkIngress" . }}{{ end -}}
+{{- if .ingress.enabled }}{{ include "penstock.checkIngress" . }}{{ end -}}
 {{- if and (ne .service.type "ClusterIP") (not (and .tls.secretName (or .tls.clientAuth .access.secretName))) -}}
   {{- fail "this service.type exposes the broker; set tls.secretName, and access.secretName or tls.clientAuth" -}}
-{{- else if and (not .cluster.enabled) (or $etcd.endpoints .cluster.tls.secretName (.cluster.zones).fromNodes .broker.config.cluster) -}}
+{{- else if and (not .cluster.enabled) (or $etcd.endpoints .cluster.tls.secretName .cluster.zones.fromNodes .broker.config.cluster) -}}
   {{- fail "cluster.etcd.endpoints, cluster.tls, cluster.zones.fromNodes and broker.config.cluster require cluster.enabled" -}}
 {{- else if and .admin.tokenAudience (not (and .broker.pod.serviceAccountName .jobs.pod.serviceAccountName)) -}}
   {{- fail "admin.tokenAudience requires serviceAccountName in broker.pod and jobs.pod, because all other pods share the default account" -}}

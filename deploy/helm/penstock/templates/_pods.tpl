@@ -51,7 +51,7 @@ topologySpreadConstraints:
     maxSkew: 1
     labelSelector:
       matchLabels: {{- include "penstock.selector" . | nindent 8 }}
-    {{- if eq (dig "zones" "spread" "" $cluster) "required" }}
+    {{- if eq $cluster.zones.spread "required" }}
     whenUnsatisfiable: DoNotSchedule
     minDomains: 3
     {{- else }}

@@ -1,7 +1,7 @@
 {{- $monitor := .Values.metrics.podMonitor }}
 {{- if $monitor.enabled }}
 {{- $components := list "broker" "worker" }}
-{{- if (.Values.relay).enabled }}
+{{- if .Values.relay.enabled }}
 {{- $components = append $components "relay" }}
 {{- end }}
 {{- range $components }}

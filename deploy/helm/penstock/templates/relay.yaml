@@ -1,4 +1,3 @@
-{{- /* The value is absent after helm upgrade --reuse-values from a chart without the relay. */}}
 {{- with .Values.relay }}
 {{- include "penstock.checkOptions" (list $ "relay" "relay.config" .config "") }}
 {{- if .enabled }}

@@ -2,9 +2,8 @@
 {{- define "penstock.offsiteContainer" -}}
 {{- $root := first . -}}
 {{- $offsite := $root.Values.backup.offsite -}}
-{{- $image := merge (dict) ($offsite.image | default dict) (dict "repository" "docker.io/rclone/rclone" "tag" "1.71.0" "pullPolicy" "IfNotPresent") -}}
 - name: rclone
-  {{- include "penstock.container" (list $root (dict "image" $image "resources" ($offsite.resources | default dict))) | nindent 2 }}
+  {{- include "penstock.container" (list $root $offsite) | nindent 2 }}
   command: {{ concat (list "sh" "/etc/rclone/penstock-offsite") (slice . 2) | toJson }}
   env:
     - {name: HOME, value: /tmp}

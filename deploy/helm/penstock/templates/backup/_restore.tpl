@@ -12,7 +12,7 @@
 {{- $metadata := .Values.jobs.pod -}}
 {{- if $restore.offsite -}}
 {{- /* These give rclone its cloud identity. */ -}}
-{{- $identity := pick ((.Values.backup.offsite).pod | default dict) "serviceAccountName" "labels" "annotations" -}}
+{{- $identity := pick (.Values.backup.offsite.pod | default dict) "serviceAccountName" "labels" "annotations" -}}
 {{- $pod = merge (deepCopy $identity) $pod -}}
 {{- $metadata = merge (deepCopy $identity) $metadata -}}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{- $offsite := .Values.backup.offsite | default dict }}
+{{- $offsite := .Values.backup.offsite }}
 {{- if $offsite.remote }}
 apiVersion: v1
 kind: ConfigMap
@@ -13,13 +13,13 @@ data: {{- (.Files.Glob "files/penstock-offsite").AsConfig | nindent 2 }}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) }}
 {{- $pod = merge (dict "affinity" (dict "podAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term)))) $pod }}
 {{- end }}
-{{- $variables := dict "PENSTOCK_OFFSITE_KEEP" (dig "keep" 24 $offsite | int | toString) }}
+{{- $variables := dict "PENSTOCK_OFFSITE_KEEP" (int $offsite.keep | toString) }}
 ---
 apiVersion: batch/v1
 kind: CronJob
 metadata: {{- include "penstock.metadata" (list . "offsite" "-offsite") | nindent 2 }}
 spec:
-  schedule: {{ $offsite.schedule | default "*/5 * * * *" | quote }}
+  schedule: {{ quote $offsite.schedule }}
   timeZone: {{ quote .Values.backup.timeZone }}
   concurrencyPolicy: Forbid
   suspend: {{ .Values.restore.enabled }}

@@ -10,8 +10,8 @@ grpc: {address: "{{ .listenHost }}:7420"}
 http: {address: "{{ .listenHost }}:7421", allow_remote: true}
 web:
   address: "{{ .listenHost }}:7423"
-  {{- if and (.ingress).enabled (not (dig "web" "url" "" .broker.config)) }}
-  url: https://{{ .ingress.host }}{{ .ingress.path | default "/" | trimSuffix "/" }}/
+  {{- if and .ingress.enabled (not (dig "web" "url" "" .broker.config)) }}
+  url: https://{{ .ingress.host }}{{ .ingress.path | trimSuffix "/" }}/
   {{- end }}
   hosts:
     - {{ quote $name }}
@@ -22,7 +22,7 @@ web:
     {{- with .tls.serverName }}
     - {{ quote . }}
     {{- end }}
-    {{- if (.ingress).enabled }}
+    {{- if .ingress.enabled }}
     - {{ quote .ingress.host }}
     {{- end }}
     {{- $hosts := dig "web" "hosts" list .broker.config }}
@@ -43,10 +43,10 @@ tls:
   {{- if .tls.clientAuth }}
   client_ca: /etc/penstock/tls/ca.crt
   {{- end }}
-{{- else if (.insecure).allowPlaintext }}
+{{- else if .insecure.allowPlaintext }}
 insecure_allow_plaintext: true
 {{- end }}
-{{- if (.insecure).allowUnauthenticated }}
+{{- if .insecure.allowUnauthenticated }}
 insecure_allow_unauthenticated: true
 {{- end }}
 {{- if .access.secretName }}
@@ -59,7 +59,7 @@ backup:
   every: {{ .backup.every }}
   keep: {{ int .backup.keep }}
   {{- end }}
-  {{- if (.backup.offsite).enabled }}
+  {{- if .backup.offsite.enabled }}
   offsite_max_age: {{ .backup.offsite.maxAge }}
   {{- end }}
 {{- end }}

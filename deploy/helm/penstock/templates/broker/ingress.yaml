@@ -1,4 +1,4 @@
-{{- if (.Values.ingress).enabled }}
+{{- if .Values.ingress.enabled }}
 {{- $ingress := .Values.ingress }}
 {{- $annotations := dict "nginx.ingress.kubernetes.io/proxy-read-timeout" "3600" }}
 {{- /* The broker streams uploads, and enforces its own size limits. */}}
@@ -24,7 +24,7 @@ spec:
     - host: {{ quote $ingress.host }}
       http:
         paths:
-          - path: {{ $ingress.path | default "/" | quote }}
+          - path: {{ quote $ingress.path }}
             pathType: Prefix
             backend:
               service: {name: {{ include "penstock.name" . }}, port: {name: web}}

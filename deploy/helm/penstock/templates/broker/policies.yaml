@@ -28,7 +28,7 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "penstock.selector" (list . "broker") | nindent 14 }}
-    {{- if (.Values.ingress).enabled }}
+    {{- if .Values.ingress.enabled }}
     - ports: [{port: 7423}]
       from: {{- toYaml .Values.ingress.from | nindent 8 }}
     {{- end }}

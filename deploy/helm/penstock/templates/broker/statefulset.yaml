@@ -21,7 +21,7 @@ metadata:
 {{- $pod := merge (dict "annotations" $checksum) (deepCopy $broker.pod) }}
 {{- /* Also for a single broker: when it becomes a cluster, the new pods are first scheduled with this template. */}}
 {{- $pod = merge $pod (include "penstock.placement" (list . "broker") | fromYaml) }}
-{{- $zones := ($cluster.zones).fromNodes }}
+{{- $zones := $cluster.zones.fromNodes }}
 {{- if $zones }}
 {{- $pod = merge $pod (dict "serviceAccountName" $name "automountServiceAccountToken" true) }}
 {{- end }}

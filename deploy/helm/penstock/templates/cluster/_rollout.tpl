@@ -1,6 +1,6 @@
 {{/* Non-empty if the rollout controller replaces the cluster's pods. */}}
 {{- define "penstock.hasRollout" -}}
-{{ if and .Values.cluster.enabled (dig "rollout" "enabled" true .Values.cluster) }}true{{ end }}
+{{ if and .Values.cluster.enabled .Values.cluster.rollout.enabled }}true{{ end }}
 {{- end }}
 
 {{/* Keeps Kubernetes from replacing pods. Server-side apply cannot switch an existing StatefulSet to OnDelete. */}}
@@ -23,7 +23,7 @@ rollingUpdate: {partition: {{ include "penstock.hasRollout" . | empty | ternary 
 {{- end }}
 
 {{- define "penstock.rolloutContainer" -}}
-{{ include "penstock.container" (list . (dict "image" (.Values.cluster.rollout).image "resources" .Values.jobs.resources)) }}
+{{ include "penstock.container" (list . (dict "image" .Values.cluster.rollout.image "resources" .Values.jobs.resources)) }}
 {{- end }}
 
 {{/* The controller's image, if the installed release suggests that it lacks the controller. */}}

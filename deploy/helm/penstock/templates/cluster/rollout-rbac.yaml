@@ -1,4 +1,4 @@
-{{- if and (include "penstock.hasRollout" .) (dig "rollout" "createRbac" true .Values.cluster) }}
+{{- if and (include "penstock.hasRollout" .) .Values.cluster.rollout.createRbac }}
 {{- $name := print (include "penstock.name" .) "-rollout" }}
 {{- $metadata := include "penstock.metadata" (list . "rollout" "-rollout") }}
 {{- $sets := include "penstock.rolloutSets" . | fromYaml | keys | sortAlpha }}

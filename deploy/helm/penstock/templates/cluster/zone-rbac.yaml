@@ -1,4 +1,4 @@
-{{- if (.Values.cluster.zones).fromNodes }}
+{{- if .Values.cluster.zones.fromNodes }}
 {{- $account := .Values.broker.pod.serviceAccountName | default (include "penstock.name" .) }}
 {{- $metadata := omit (include "penstock.metadata" (list . "broker" (print ":" .Release.Namespace ":zones")) | fromYaml) "namespace" }}
 {{- if not .Values.broker.pod.serviceAccountName }}
