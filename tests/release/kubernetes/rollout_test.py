@@ -62,24 +62,8 @@ class Rollout(KubernetesTest):
                     self.assertEqual(replaced(release), ["penstock-0"])
                     self.assertFalse(upgrade.done())
                     self.kubelet.down.remove(name)
-                self.assertNotIn("may be older", upgrade.result())
+                upgrade.result()
                 self.assert_safe_and_complete(release)
-
-    def test_an_older_image_and_rollback_to_the_released_chart(self) -> None:
-        with self.release("pinned") as release:
-            release.chart = released_chart(release.directory, WITHOUT_ROLLOUT_CONTROLLER)
-            release.upgrade("small", "cluster", f"image.tag={WITHOUT_ROLLOUT_CONTROLLER}")
-            task = release.enqueue("mail", "kept")
-            release.chart = CHART
-            self.assertIn("NO BROKER IS UPDATED", release.upgrade(wait=False))
-            eventually("the controller fails", lambda: any(pod.exit_codes for pod in release.history("rollout")))
-            self.assertIn("NO BROKER IS UPDATED", release.upgrade(wait=False))
-            release.upgrade("cluster.rollout.image.tag=next")
-            self.assertEqual(replaced(release), BROKERS)
-            self.assert_safe_and_complete(release)
-            run("helm", "rollback", "penstock", "1", *WAIT)
-            self.assertEqual(replaced(release), BROKERS * 2)
-            self.assertEqual(release.tasks(), {task})
 
     def test_a_bad_upgrade_stops_one_broker_until_the_rollback(self) -> None:
         with self.release("bad") as release:

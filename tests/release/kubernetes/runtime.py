@@ -11,7 +11,7 @@ from pathlib import Path
 
 from containers import image_bundle
 from harness.old_build import old_programs, old_worker_build
-from tools import RELEASED, WITHOUT_ROLLOUT_CONTROLLER, CommandError, Json, run
+from tools import RELEASED, CommandError, Json, run
 
 
 @dataclass
@@ -36,7 +36,7 @@ def _unpack(image: str, root: Path) -> list[Json]:
     repository, _, tag = image.rpartition(":")
     programs = _bind(penstock / "opt/penstock", "/opt/penstock")
     root.mkdir()
-    if repository == "localhost/penstock" and tag not in (RELEASED, WITHOUT_ROLLOUT_CONTROLLER):
+    if repository == "localhost/penstock" and tag != RELEASED:
         # runc creates mount points in the root, so only the large directories are shared.
         run("cp", "--archive", *(path for path in penstock.iterdir() if path.name not in ("opt", "usr")), root)
         return [programs, _bind(penstock / "usr", "/usr")]

@@ -22,21 +22,6 @@ rollingUpdate: {partition: {{ include "penstock.hasRollout" . | empty | ternary 
 {{- end }}
 {{- end }}
 
-{{- define "penstock.rolloutContainer" -}}
-{{ include "penstock.container" (list . (dict "image" .Values.cluster.rollout.image "resources" .Values.jobs.resources)) }}
-{{- end }}
-
-{{/* The controller's image, if the installed release suggests that it lacks the controller. */}}
-{{- define "penstock.doubtfulRolloutImage" -}}
-{{- $name := include "penstock.name" . -}}
-{{- $image := (include "penstock.rolloutContainer" . | fromYaml).image -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-  {{- $neverRan := not (dig "metadata" "annotations" "penstock/spec" "" .) -}}
-  {{- $stalled := ne (dig "status" "currentRevision" "" .) (dig "status" "updateRevision" "" .) -}}
-  {{- if and (or $neverRan $stalled) (eq (first .spec.template.spec.containers).image $image) }}{{ $image }}{{ end -}}
-{{- end -}}
-{{- end }}
-
 {{/* Without the controller, Kubernetes stops pod 2 at once, so this rejects a change while another pod is down. */}}
 {{- define "penstock.checkNativeRollout" -}}
 {{- range $name, $checksum := include "penstock.rolloutSets" . | fromYaml -}}

@@ -17,7 +17,7 @@ spec:
       {{- include "penstock.podSpec" (list . $pod) | nindent 6 }}
       containers:
         - name: rollout
-          {{- include "penstock.rolloutContainer" . | nindent 10 }}
+          {{- include "penstock.container" (list . (dict "image" .Values.cluster.rollout.image "resources" .Values.jobs.resources)) | nindent 10 }}
           command:
             - penstock-broker
             - --kubernetes-rollout
