@@ -174,11 +174,10 @@ def test_other_content_types_are_not_parsed(content_type: str) -> None:
     assert payload.decode(b'"ada"', content_type, str) == '"ada"'
 
 
-def test_undecodable_data_of_a_capitalized_json_type_arrives_raw() -> None:
-    assert payload.decode(b"{", "Application/JSON") == b"{"
-    assert payload.decode(b'{"a": 1}', "Application/JSON", str) == '{"a": 1}'
+@pytest.mark.parametrize("content_type", MEDIA_TYPES["json"])
+def test_invalid_json_is_rejected_under_each_name(content_type: str) -> None:
     with pytest.raises(PayloadError, match="not JSON"):
-        payload.decode(b"{", "application/json; charset=UTF-8")
+        payload.decode(b"{", content_type)
 
 
 def test_bytes_that_are_no_text_do_not_fit_a_str() -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import sys
-from contextlib import suppress
 from typing import Any
 
 from google.protobuf.message import Message
@@ -65,10 +64,6 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
         return data
     if isinstance(wanted, type) and issubclass(wanted, Message):
         return _decode_message(data, content_type, wanted, what)
-    if content_type != JSON and not _is_json(content_type) and _is_json(content_type.lower()):
-        # Handlers rely on receiving data of a type such as Application/JSON raw if it cannot be decoded.
-        with suppress(PayloadError):
-            return decode(data, JSON, wanted, what)
     if wanted is Any:
         if not data:
             return None
@@ -134,7 +129,7 @@ def decode_result(task_id: str, data: bytes, content_type: str, wanted: Any) -> 
 
 
 def _is_json(content_type: str) -> bool:
-    return content_type == JSON or content_type.partition(";")[0].rstrip().endswith(("/json", "+json"))
+    return content_type == JSON or _media_type(content_type).endswith(("/json", "+json"))
 
 
 _decode = json.JSONDecoder().raw_decode
