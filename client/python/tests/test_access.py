@@ -60,15 +60,14 @@ def test_options_come_before_the_file_variable_and_that_before_the_token_variabl
     assert shown(Token("of-option")) == "of-option"
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
-def test_a_file_may_be_written_as_windows_does(file: Path, encoding: str) -> None:
-    file.write_bytes(f"\ufeff {ANN}\r\n\r\n".encode(encoding))
+def test_a_file_may_be_written_as_windows_does(file: Path) -> None:
+    file.write_bytes(f"\ufeff {ANN}\r\n\r\n".encode())
     assert shown(Token(file=file)) == ANN
 
 
 @pytest.mark.parametrize(
     "content",
-    [b"", b" \n", b"secret secret", b"secret\nsecret", b"secret\xff", b"secret\0", b"secret" * 2390, b"\xff\xfes"],
+    [b"", b" \n", b"secret secret", b"secret\nsecret", b"secret\xff", b"secret\0", b"secret" * 2390, b"\xff\xfes\0"],
 )
 def test_a_file_that_holds_no_token_is_named_and_its_content_is_not(file: Path, content: bytes) -> None:
     file.write_bytes(content)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import gzip
 import os
@@ -15,7 +14,6 @@ from typing import Any
 import pytest
 
 from penstock import default_client
-from penstock._worker import command
 from services import Postgres
 from worker_support import PATIENCE, Program, death_of, is_running, python, until, worker_command
 
@@ -210,11 +208,6 @@ def test_a_forced_child_leaves_the_processes_of_the_import_running(tmp_path: Pat
     with start(tmp_path, source, "--force-preload") as worker:
         assert run("parent") != worker.pid
         assert run("t") == 0
-
-
-def test_pre_still_abbreviates_prefetch() -> None:
-    command.add_arguments(parser := argparse.ArgumentParser())
-    assert parser.parse_args(["--pre", "3"]).prefetch == 3
 
 
 @pytest.mark.parametrize("pool", [False, pytest.param(True, marks=pytest.mark.full)])

@@ -101,7 +101,7 @@ def test_one_address_keeps_forwarding_after_an_unreachable_leader() -> None:
     route = Route([A])
     turns = [(fail(route, leader), bool(route.turn.forward)) for leader in (OTHER, None, OTHER, None)]
     assert turns == [(OTHER, False), (A, True), (A, True), (A, True)]
-    assert fail(route, OTHER, now=2.5) == OTHER, "older brokers do not forward"
+    assert fail(route, OTHER, now=2.5) == OTHER, "the leader is tried again after the cooldown"
 
 
 def test_a_list_forwards_only_to_the_leader_that_was_unreachable() -> None:

@@ -141,7 +141,7 @@ class Unauthenticated(Error):
 
 
 class Unimplemented(Error):
-    """The broker does not know the call: it is older than this library."""
+    """The endpoint does not serve the call."""
 
     code = "UNIMPLEMENTED"
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import contextlib
 import functools
 import inspect
@@ -143,8 +142,7 @@ def _read(path: str, field: str) -> Metadata:
         mixed_up = _USUAL.fullmatch(path)
         problem = "expected a file path, got a token" if mixed_up else f"cannot read {path}: {error.strerror}"
         raise InvalidArgument(f"{field}: {problem}", field=field) from None
-    wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    metadata = _metadata_of(data.decode("utf-16" if wide else "utf-8", errors="replace"))
+    metadata = _metadata_of(data.decode(errors="replace"))
     if metadata is None or len(data) > _FILE_BYTES:
         raise InvalidArgument(f"{field}: {path} must contain a token of {_RULE}, and nothing else", field=field)
     return metadata

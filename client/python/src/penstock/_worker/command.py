@@ -56,7 +56,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="replace a child process above SIZE, such as 512MiB",
     )
     add("--prefetch", metavar="N", type=int, help="hold N tasks in addition to the running ones")
-    add("--pre", dest="prefetch", type=int, help=argparse.SUPPRESS)  # an abbreviation from before --preload
     add("--max-stuck", metavar="N", type=int, help="exit with code 70 when more than N handlers are stuck")
     add("--drain-grace", metavar="DURATION", type=parse_duration, help="wait this long for running tasks at shutdown")
     add("--name", help="show this worker name to operators")

@@ -346,13 +346,12 @@ class Session:
     def _on_welcome(self, welcome: pb.Welcome, now: float) -> list[Cancel]:
         self._id = welcome.session_id
         limits = self.core.limits
-        limits.result = welcome.max_result_bytes or limits.result
-        limits.error_text = welcome.max_error_bytes or limits.error_text
-        limits.log_line = welcome.max_log_line_bytes or limits.log_line
-        limits.checkpoint = welcome.max_checkpoint_bytes or limits.checkpoint
-        limits.message = welcome.max_message_bytes or limits.message
-        if welcome.HasField("max_log_bytes"):
-            limits.log = welcome.max_log_bytes
+        limits.result = welcome.max_result_bytes
+        limits.error_text = welcome.max_error_bytes
+        limits.log_line = welcome.max_log_line_bytes
+        limits.checkpoint = welcome.max_checkpoint_bytes
+        limits.message = welcome.max_message_bytes
+        limits.log = welcome.max_log_bytes
         lost = list(welcome.lost_task_ids)
         # Others of them are finished: only their acknowledgement has not come.
         count = sum(task in self.core.tasks for task in lost)

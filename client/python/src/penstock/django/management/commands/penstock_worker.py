@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from argparse import SUPPRESS, ArgumentParser
+from argparse import ArgumentParser
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
@@ -22,9 +22,6 @@ class Command(BaseCommand):
     def add_arguments(self, parser: ArgumentParser) -> None:
         command.add_arguments(parser)
         parser.add_argument("--skip-checks", action="store_true", help="skip Django's system checks")
-        # Abbreviations of Django's --force-color from before --force-preload.
-        abbreviations = ("--f", "--fo", "--for", "--forc", "--force", "--force-")
-        parser.add_argument(*abbreviations, dest="force_color", action="store_true", help=SUPPRESS)
 
     def handle(self, *args: Any, **options: Any) -> None:
         command.run(lambda: self._load(skip_checks=options["skip_checks"]), options)
