@@ -5,22 +5,20 @@ import json
 import os
 import pty
 import signal
-import socket
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
 from harness.paths import BIN
+from harness.ports import reserved_port
 from harness.waiting import LIMIT, until
 
 
 class Hangup(unittest.TestCase):
     def setUp(self):
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        closed = self.enterContext(socket.socket())
-        closed.bind(("127.0.0.1", 0))
-        client = {"broker": f"127.0.0.1:{closed.getsockname()[1]}", "health_address": "127.0.0.1:0"}
+        client = {"broker": f"127.0.0.1:{self.enterContext(reserved_port())}", "health_address": "127.0.0.1:0"}
         self.configs = {
             "broker": {"grpc": {"address": "127.0.0.1:0"}, "http": {"address": ""}, "disk": {"ballast": 0}},
             "worker": client | {"queues": ["q"], "handlers": [{"type": "t", "command": ["/bin/true"]}]},

@@ -1,13 +1,13 @@
 """Push over TLS and HTTP/2, as cloud functions receive it. nginx passes the requests on to the test's endpoint."""
 
 import random
-import socket
 import subprocess
 from contextlib import ExitStack
 from typing import Any
 
 from standardwebhooks import Webhook
 
+from harness.ports import reserved_port
 from harness.tiers import main, slow
 from harness.waiting import LIMIT
 from push_case import SECRET, PushCase, retries, running
@@ -45,20 +45,17 @@ class Http2(PushCase):
         self.tls = {"ca": str(self.files / "cert")}
         self.nginx = self.enterContext(ExitStack())
 
-    def serve(self, directives: str = "", family: socket.AddressFamily = socket.AF_INET) -> str:
+    def serve(self, directives: str = "", host: str = "127.0.0.1") -> str:
         """Starts nginx, and returns its URL."""
-        host = "127.0.0.1" if family == socket.AF_INET else "[::1]"
-        self.reserved = self.enterContext(socket.socket(family))
-        self.reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.reserved.bind((host.strip("[]"), 0))
-        address = f"{host}:{self.reserved.getsockname()[1]}"
+        port = self.enterContext(reserved_port(host.strip("[]")))
+        self.listen_address, address = (host.strip("[]"), port), f"{host}:{port}"
         self.write("nginx.conf", NGINX.format(address=address, directives=directives, upstream=self.endpoint.port))
         self.start_nginx()
         return f"https://{address}/"
 
     def start_nginx(self) -> None:
         process = self.nginx.enter_context(running("nginx", "-e", "stderr", "-p", self.files, "-c", "nginx.conf"))
-        self.await_listening(process, self.reserved)
+        self.await_listening(process, self.listen_address)
 
     def push_through_nginx(self, directives: str = "", **http: Any) -> None:
         self.push(url=self.serve(directives), tls=self.tls, **http)
@@ -129,7 +126,7 @@ class Http2(PushCase):
         self.assertNotEqual(self.deliver().headers["x-connection"], cancelled.headers["x-connection"])
 
     def test_an_ipv6_address_must_be_in_allow_networks(self) -> None:
-        url = self.serve(family=socket.AF_INET6)
+        url = self.serve(host="[::1]")
         http = {"allow": [url], "tls": self.tls}
         self.start_worker({"t": http | {"allow_networks": ["::1"]}, "ipv4": http | {"allow_networks": ["127.0.0.0/8"]}})
         self.deliver(headers={"penstock-url": url})

@@ -1,7 +1,6 @@
 """Unusual servers and networks, mostly from bug reports of other webhook senders."""
 
 import gzip
-import socket
 import time
 import zlib
 
@@ -21,9 +20,7 @@ class Protocol(PushCase):
         self.with_clock("--limits.result", "4KiB")
 
     def test_a_refused_connection_is_retried_and_recorded(self) -> None:  # hookdeck/outpost #600, inngest #432
-        closed = self.enterContext(socket.socket())
-        closed.bind(("127.0.0.1", 0))
-        origin = f"http://127.0.0.1:{closed.getsockname()[1]}"
+        origin = f"http://127.0.0.1:{self.reserve_port()}"
         self.push(url=origin + "/hush?hush")
         errors = self.errors(self.send())
         self.assertEqual([error["type"] for error in errors], ["http connection"] * 2)

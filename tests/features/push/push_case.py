@@ -116,10 +116,7 @@ class PushCase(TaskCase):
         return str(self.files / name)
 
     def start_function(self) -> str:
-        reserved = self.enterContext(socket.socket())
-        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reserved.bind(("127.0.0.1", 0))
-        host, port = reserved.getsockname()
+        host, port = "127.0.0.1", self.reserve_port()
         options = (
             "--source",
             Path(__file__).with_name("function.py"),
@@ -132,14 +129,14 @@ class PushCase(TaskCase):
         )
         environment = {"WEBHOOK_SECRET": SECRET, "HOME": str(self.files), "PYTHONDONTWRITEBYTECODE": "1"}
         server = self.enterContext(running(sys.executable, "-m", "functions_framework", *options, env=environment))
-        self.await_listening(server, reserved)
+        self.await_listening(server, (host, port))
         return f"http://{host}:{port}/"
 
-    def await_listening(self, server: subprocess.Popen[Any], reserved: socket.socket) -> None:
+    def await_listening(self, server: subprocess.Popen[Any], address: tuple[str, int]) -> None:
         def is_listening() -> bool:
             self.assertIsNone(server.poll())
-            with socket.socket(reserved.family) as probe:
-                return probe.connect_ex(reserved.getsockname()) == 0
+            with socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET) as probe:
+                return probe.connect_ex(address) == 0
 
         until(is_listening)
 

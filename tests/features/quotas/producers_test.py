@@ -2,11 +2,11 @@
 """The relay and the spool under a quota."""
 
 import json
-import socket
 import subprocess
 
 from harness.messages import Json
 from harness.paths import BIN
+from harness.ports import reserved_port
 from harness.tiers import main
 from harness.waiting import LIMIT, until
 from outbox_case import OutboxCase, numbers
@@ -46,11 +46,10 @@ class Producers(QuotaCase, OutboxCase):
 
     def check_spool(self) -> None:
         spool = str(self.directory() / "spool")
-        with socket.socket() as closed:
-            closed.bind(("127.0.0.1", 0))
+        with reserved_port() as closed:
             for payload in PAYLOADS:
                 enqueue = ("enqueue", "q", "t", payload.decode(), "--spool", spool, "--spool-timeout", "1ms")
-                self.penstock(*enqueue, endpoint=f"127.0.0.1:{closed.getsockname()[1]}").check_returncode()
+                self.penstock(*enqueue, endpoint=f"127.0.0.1:{closed}").check_returncode()
         until(lambda: b"quota mail" in self.penstock("spool", "flush", spool, "--timeout", "1s").stderr)
         status = json.loads(self.penstock("spool", "status", spool, "-o", "json").stdout)
         self.assertEqual((int(status["pending"]), int(status["failed"])), (len(PAYLOADS), 0))

@@ -3,7 +3,6 @@
 import os
 import shutil
 import signal
-import socket
 import sqlite3
 import subprocess
 import tempfile
@@ -15,19 +14,12 @@ from typing import Any
 from urllib.parse import quote, urlsplit
 
 from harness.messages import Json
+from harness.ports import reserved_port
 from harness.waiting import LIMIT, until
 from relay_case import RELAY
 
 SUPPORT = Path(__file__).resolve().parents[2] / "support"
 UUID = r"^[0-9a-f]{8}-[0-9a-f]{4}-[147][0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$"
-
-
-def reserve_port(stack: ExitStack) -> int:
-    """Only a server that names the port can use it, so it survives restarts."""
-    holder = stack.enter_context(socket.socket())
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    holder.bind(("127.0.0.1", 0))
-    return int(holder.getsockname()[1])
 
 
 class Database(ABC):
@@ -164,7 +156,7 @@ class Postgres(Database):
 
     def start_pgbouncer(self, stack: ExitStack) -> str:
         """Returns the URL of a transaction pooler that shares one server connection among all clients."""
-        server, port = urlsplit(self.url), reserve_port(stack)
+        server, port = urlsplit(self.url), stack.enter_context(reserved_port())
         config = self.directory / "pgbouncer.ini"
         config.write_text(
             f"[databases]\npostgres = host=127.0.0.1 port={server.port} user=postgres password={server.password}\n"
@@ -190,7 +182,7 @@ class MariaDb(Database):
     def __init__(self, stack: ExitStack) -> None:
         super().__init__(stack)
         self.driver = import_module("pymysql")
-        port = reserve_port(stack)
+        port = stack.enter_context(reserved_port())
         self.url = f"mysql://relay:{quote(self.password, safe='')}@127.0.0.1:{port}/shop"
         self.certificate = self.make_certificate("server")
         (self.directory / "init.sql").write_text(

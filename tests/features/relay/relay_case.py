@@ -4,7 +4,6 @@ import base64
 import json
 import re
 import signal
-import socket
 import subprocess
 import tempfile
 from contextlib import closing
@@ -87,11 +86,7 @@ class RelayCase(TaskCase):
     relay_environment: dict[str, str] | None = None
 
     def on_disk(self, *options: str, access: list[Json] | None = None) -> None:
-        # While the broker is down, this socket keeps the kernel from giving its port to another process.
-        holder = self.enterContext(socket.socket())
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        super().on_disk("--grpc.address", f"127.0.0.1:{holder.getsockname()[1]}", *options, access=access)
+        super().on_disk("--grpc.address", f"127.0.0.1:{self.reserve_port()}", *options, access=access)
 
     @property
     def endpoint(self) -> str:

@@ -2,7 +2,6 @@
 
 import functools
 import os
-import random
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
@@ -10,7 +9,6 @@ import boto3
 from botocore.config import Config
 
 from harness.waiting import LIMIT
-from local_cluster import is_free
 
 REGION = "us-east-1"
 
@@ -21,11 +19,6 @@ class Credentials(NamedTuple):
 
 
 DUMMY = Credentials()
-
-
-def free_port() -> int:
-    """A port below those of clusters and outgoing connections, so that it stays free while its server restarts."""
-    return next(port for port in random.sample(range(10_000, 20_000), 100) if is_free(port))
 
 
 def environment(endpoint: str, credentials: Credentials = DUMMY) -> dict[str, str]:

@@ -44,7 +44,7 @@ http {{
 
 class Nginx(SqsCase):
     def start_proxy(self, location: str) -> None:
-        self.files, port = AccessFiles(self), aws.free_port()
+        self.files, port = AccessFiles(self), self.reserve_port()
         directory = self.files.directory / "tls"
         self.endpoint = f"https://localhost:{port}"
         self.start(*self.files.options, "--sqs.url", self.endpoint, "--still-clock", dev=True)

@@ -5,12 +5,14 @@ import signal
 import time
 import uuid
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import Any, ClassVar
 
 from botocore.exceptions import ClientError
 
 import aws
 from harness.broker import Broker, Case
+from harness.ports import reserved_port
 from harness.waiting import LIMIT
 
 Message = dict[str, Any]
@@ -20,9 +22,14 @@ class SqsBroker(Broker):
     """The SQS port stays the same across restarts."""
 
     def __init__(self, *options: str, **more: Any) -> None:
-        self.sqs_port = aws.free_port()
+        self._reservation = ExitStack()
+        self.sqs_port = self._reservation.enter_context(reserved_port())
         self.endpoint = f"http://127.0.0.1:{self.sqs_port}"
         super().__init__("--sqs.address", f"127.0.0.1:{self.sqs_port}", *options, **more)
+
+    def close(self, verify: bool = False) -> None:
+        with self._reservation:
+            super().close(verify)
 
     def restart(self, how: signal.Signals = signal.SIGKILL) -> None:
         self.stop(how)

@@ -20,10 +20,11 @@ import re
 import shlex
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
+
+from harness.ports import reserved_port
 
 # Only ends a page that hangs.
 SECONDS = 120
@@ -118,14 +119,6 @@ def fits(shown: str, printed: str) -> bool:
     return re.fullmatch(pattern, steady(printed)) is not None
 
 
-def reserve_port(stack: contextlib.ExitStack) -> str:
-    """The system gives the port to nobody else while this socket is bound. A broker that names it may listen on it all the same."""
-    holder = stack.enter_context(socket.socket())
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    holder.bind(("127.0.0.1", 0))
-    return str(holder.getsockname()[1])
-
-
 def run_shell(script: str, work: pathlib.Path, installs: bool) -> str:
     """What went wrong; empty: nothing. Ends all that the script has started."""
     hidden = r"PENSTOCK_.*" if installs else r"PENSTOCK_.*|.*_proxy"  # Package managers may need the proxy.
@@ -170,7 +163,7 @@ def run_steps(title: str, steps: list[Step], source: pathlib.Path, bin_folder: p
         (work / "build/dev/bin").symlink_to(bin_folder)
         for name in ("client", "docs", "proto"):
             (work / name).symlink_to(source / name)
-        ports = {port: reserve_port(stack) for port in PORTS}
+        ports = {port: str(stack.enter_context(reserved_port())) for port in PORTS}
         outputs = shlex.quote(str(folder))
         script = "".join(f"{{ {step.typed}}} > {outputs}/{number}.out\n" if step.shown else step.typed for number, step in enumerate(steps))
         if problem := run_shell(re.sub(rf"(?<=:)({'|'.join(PORTS)})\b", lambda port: ports[port[0]], script), work, installs):

@@ -6,7 +6,6 @@ import http.client
 import json
 import queue
 import signal
-import socket
 import struct
 import subprocess
 import tempfile
@@ -18,6 +17,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, json_format, messag
 
 from harness.launcher import BrokerProcess
 from harness.paths import BIN, BUILD
+from harness.ports import reserved_port
 from harness.waiting import LIMIT
 
 POOL = descriptor_pool.DescriptorPool()
@@ -250,11 +250,7 @@ class Case(unittest.TestCase):
         return broker
 
     def reserve_port(self):
-        """A port that stays free while its server restarts."""
-        holder = self.enterContext(socket.socket())
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        return holder.getsockname()[1]
+        return self.enterContext(reserved_port())
 
     def refused(self, code, call, /, *arguments, **more):
         with self.assertRaises(Refused) as caught:

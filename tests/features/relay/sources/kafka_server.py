@@ -5,8 +5,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from databases import reserve_port
 from harness.messages import Json
+from harness.ports import reserved_port
 from harness.waiting import LIMIT, until
 from server import PASSWORD, Server
 from slow_link import slow_link
@@ -24,8 +24,8 @@ class Kafka(Server):
         self.java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classpath.read_text()]
         self.brokers = f"127.0.0.1:{self.port}"
         self.settings: Json = {"bootstrap.servers": self.brokers, "log_level": 0}
-        self.controller = controller = f"127.0.0.1:{reserve_port(stack)}"
-        distant = reserve_port(stack)
+        self.controller = controller = f"127.0.0.1:{stack.enter_context(reserved_port())}"
+        distant = stack.enter_context(reserved_port())
         self.distant_brokers = f"127.0.0.1:{stack.enter_context(slow_link(distant, round_trip=0.02))}"
         direct = f"PLAINTEXT://{self.brokers},SASL_SSL://localhost:{self.tls_port},CONTROLLER://{controller}"
         oauth = 'oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="kafka"'

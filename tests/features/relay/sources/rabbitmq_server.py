@@ -7,8 +7,8 @@ from contextlib import ExitStack, contextmanager, suppress
 from importlib import import_module
 from typing import Any
 
-from databases import reserve_port
 from harness.broker import b64
+from harness.ports import reserved_port
 from harness.waiting import until
 from server import PASSWORD, Server
 
@@ -67,14 +67,14 @@ class RabbitMq(Server):
             "heartbeat": HEARTBEAT_SECONDS,
             "load_definitions": self.write("definitions.json", json.dumps(definitions)),
         }
-        epmd_port = reserve_port(stack)
+        epmd_port = stack.enter_context(reserved_port())
         self.environment |= {
             "HOME": str(self.directory),
             "ERL_EPMD_ADDRESS": "127.0.0.1",
             "ERL_EPMD_PORT": str(epmd_port),
             "ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}",
             "RABBITMQ_NODENAME": "test@localhost",
-            "RABBITMQ_DIST_PORT": str(reserve_port(stack)),
+            "RABBITMQ_DIST_PORT": str(stack.enter_context(reserved_port())),
             "RABBITMQ_MNESIA_BASE": f"{self.directory}/data",
             "RABBITMQ_LOG_BASE": f"{self.directory}/log",
             "RABBITMQ_CONF_ENV_FILE": self.write("env.conf", ""),

@@ -1,7 +1,7 @@
 from contextlib import ExitStack, closing
 from importlib import import_module
 
-from databases import reserve_port
+from harness.ports import reserved_port
 from harness.waiting import until
 from server import PASSWORD, Server
 
@@ -47,4 +47,5 @@ class RedisCluster(Redis):
         until(lambda: b"state:ok" in self.client.execute_command("CLUSTER", "INFO"))
 
     def prepare(self, stack: ExitStack) -> list[str]:
-        return [*super().prepare(stack), "--cluster-enabled", "yes", "--cluster-port", str(reserve_port(stack))]
+        port = stack.enter_context(reserved_port())
+        return [*super().prepare(stack), "--cluster-enabled", "yes", "--cluster-port", str(port)]

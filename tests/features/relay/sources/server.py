@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from databases import reserve_port
 from harness.paths import BIN
+from harness.ports import reserved_port
 from harness.waiting import until
 
 # Of the user `relay`.
@@ -20,7 +20,7 @@ PASSWORD = "hunter2@/:"
 class Server(ABC):
     def __init__(self, stack: ExitStack) -> None:
         self.directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penstock_source_")))
-        self.port, self.tls_port = reserve_port(stack), reserve_port(stack)
+        self.port, self.tls_port = stack.enter_context(reserved_port()), stack.enter_context(reserved_port())
         self.tls = self.directory / "tls"
         subprocess.run(
             [BIN / "penstock", "tls", "init", self.tls, "--client", "relay"], check=True, capture_output=True

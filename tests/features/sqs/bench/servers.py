@@ -10,6 +10,7 @@ from pathlib import Path
 
 import aws
 from bench_broker import Broker
+from harness.ports import reserved_port
 from harness.waiting import until
 from programs import HERE, maven_classpath, run, running
 
@@ -30,34 +31,38 @@ class Server:
 
 @contextlib.contextmanager
 def penstock(programs: Path, port_name: str) -> Iterator[tuple[Server, Broker]]:
-    port = aws.free_port()
-    addresses = {"web": "", port_name: f"127.0.0.1:{port}"}
-    options = [word for name, address in addresses.items() for word in (f"--{name}.address", address)]
-    with Broker(programs, options=options) as broker:
-        yield Server(broker.process.pid, port), broker
+    with reserved_port() as port:
+        addresses = {"web": "", port_name: f"127.0.0.1:{port}"}
+        options = [word for name, address in addresses.items() for word in (f"--{name}.address", address)]
+        with Broker(programs, options=options) as broker:
+            yield Server(broker.process.pid, port), broker
 
 
 @contextlib.contextmanager
 def elasticmq(directory: Path) -> Iterator[Server]:
-    port = aws.free_port()
     (directory / "logback.xml").write_text('<configuration><root level="OFF"/></configuration>')
-    properties = {
-        "rest-sqs.bind-hostname": "127.0.0.1",
-        "rest-sqs.bind-port": port,
-        "node-address.host": "*",
-        "logback.configurationFile": directory / "logback.xml",
-    }
-    options = [f"-D{name}={value}" for name, value in properties.items()]
     classpath = maven_classpath(HERE / "bench/pom.xml", directory)
-    with _serve(port, "java", *options, "-cp", classpath, "org.elasticmq.server.Main") as server:
-        yield server
+    with reserved_port() as port:
+        properties = {
+            "rest-sqs.bind-hostname": "127.0.0.1",
+            "rest-sqs.bind-port": port,
+            "node-address.host": "*",
+            "logback.configurationFile": directory / "logback.xml",
+        }
+        options = [f"-D{name}={value}" for name, value in properties.items()]
+        with _serve(port, "java", *options, "-cp", classpath, "org.elasticmq.server.Main") as server:
+            yield server
 
 
-def redis() -> contextlib.AbstractContextManager[Server]:
+@contextlib.contextmanager
+def redis() -> Iterator[Server]:
     programs = run(HERE.parents[1] / "support/conda_env", "redis", "redis-server=8").strip()
-    port = aws.free_port()
-    options = f"--bind 127.0.0.1 --port {port} --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0"
-    return _serve(port, f"{programs}/redis-server", *options.split(), "--save", "")
+    options = ["--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0", "--save", ""]
+    with (
+        reserved_port() as port,
+        _serve(port, f"{programs}/redis-server", "--bind", "127.0.0.1", "--port", str(port), *options) as server,
+    ):
+        yield server
 
 
 @contextlib.contextmanager
