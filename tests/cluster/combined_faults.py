@@ -31,7 +31,6 @@ def parse_arguments():
     add("--seed", type=int, default=1)
     add("--first", type=int, default=1, metavar="N", help="start at episode N, to repeat a failure")
     add("--programs", type=Path, default=BIN, metavar="DIR", help="test the penstock-broker and penstock in DIR")
-    add("--manual-repair", action="store_true", help="replace corrupt disks, for brokers without self-repair")
     add("--keep-going", action="store_true", help="continue with a new cluster after a failure")
     add("--patience", type=float, default=120, metavar="SECONDS", help="report a hang after this time")
     settings = parser.parse_args()

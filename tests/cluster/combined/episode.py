@@ -97,11 +97,6 @@ class Episode:
     def recover(self):
         cluster = self.cluster
         cluster.restore()
-        if cluster.settings.manual_repair:
-            for name in sorted(cluster.corrupted):
-                cluster.lose_disk(name)
-                cluster.start(name)
-                cluster.await_healthy()
         for name in sorted(cluster.corrupted):
             if self.needs_reopening:
                 self.flush(name)

@@ -84,8 +84,7 @@ class SupervisedCluster(Machines):
         for name in sorted(self.running):
             if self.pid(name) is not None:
                 continue
-            if not (self.settings.manual_repair and name in self.corrupted):
-                self.fail(f"{name} exited: {self.current_log(name)[-400:].strip()}")
+            self.fail(f"{name} exited: {self.current_log(name)[-400:].strip()}")
             if name in self.corrupted:
                 self.lose_disk(name)
             else:

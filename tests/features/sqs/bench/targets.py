@@ -19,7 +19,7 @@ from harness.paths import BIN
 from harness.waiting import until
 from programs import HERE, build_go, run, running
 
-ROWS = ("elasticmq", "enqueue", "redis", "idle")
+ROWS = ("elasticmq", "redis", "idle")
 IDLE_POLLS = 5000
 POLL_SECONDS = 20
 
@@ -50,20 +50,20 @@ class Benchmarks:
         count, elapsed = map(float, run(*self.generator, f"-port={server.port}", duration, *arguments).split())
         return Sample(count / elapsed, (server.cpu_seconds() - before) / count * 1e6)
 
-    def compare(self, name: str, *measures: Callable[[], Sample], target: float, cpu: bool = False) -> None:
+    def compare(self, name: str, *measures: Callable[[], Sample], target: float) -> None:
         """Measures Penstock and the baseline in alternating order."""
         samples: list[list[Sample]] = [[], []]
         for number in range(self.options.runs):
             for side in (number % 2, 1 - number % 2):
                 samples[side].append(measures[side]())
-        ratios = [a.cpu_micros / b.cpu_micros if cpu else a.rate / b.rate for a, b in zip(*samples, strict=True)]
+        ratios = [a.rate / b.rate for a, b in zip(*samples, strict=True)]
         ratio = statistics.median(ratios)
         self.report(
             name,
             *map(summarize, samples),
             f"{ratio:.2f} ({min(ratios):.2f} to {max(ratios):.2f})",
-            f"at most {target} x the CPU time" if cpu else f"{target} x the rate",
-            met=ratio <= target if cpu else ratio >= target,
+            f"{target} x the rate",
+            met=ratio >= target,
         )
 
     def elasticmq(self) -> None:
@@ -75,14 +75,6 @@ class Benchmarks:
                 measure(baseline, batch, self.options.warm_up)
                 measures = [partial(measure, server, batch) for server in (ours, baseline)]
                 self.compare(f"Send, receive and delete in batches of {batch}, vs. ElasticMQ", *measures, target=target)
-
-    def enqueue(self) -> None:
-        def measure(programs: Path) -> Sample:
-            with servers.penstock(programs, "web") as (server, _):
-                return self.load(server, "-connections=64", "enqueue")
-
-        measures = [partial(measure, programs) for programs in (self.options.bin, self.options.old_bin)]
-        self.compare("JSON enqueues on 64 connections, vs. the old broker", *measures, target=0.5, cpu=True)
 
     def redis(self) -> None:
         def ours() -> Sample:
@@ -123,7 +115,6 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("rows", nargs="*", default=ROWS, help=f"measure only these: {', '.join(ROWS)}")
     parser.add_argument("--bin", type=Path, default=BIN, help="measure the programs in this directory")
-    parser.add_argument("--old-bin", type=Path, help="compare enqueues with the broker in this directory")
     parser.add_argument("--runs", type=int, default=3, help="repeat each measurement this often (default: 3)")
     parser.add_argument("--seconds", type=float, default=10, help="apply load for this long (default: 10)")
     parser.add_argument("--warm-up", type=float, default=120, help="warm up ElasticMQ for this long (default: 120)")
@@ -131,8 +122,6 @@ def main() -> int:
     options = parser.parse_args()
     if unknown := set(options.rows) - set(ROWS):
         parser.error(f"unknown row {min(unknown)}; expected one of {', '.join(ROWS)}")
-    if "enqueue" in options.rows and options.old_bin is None:
-        parser.error("the row enqueue needs --old-bin")
     files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
 

@@ -114,14 +114,3 @@ func sqsIdlePoll(c connection, number int) func() int {
 		return 1
 	}
 }
-
-func jsonEnqueue(c connection, _ int) func() int {
-	request := rotate(func() []byte {
-		body := `{"task":{"queue":"bench","type":"t","contentType":"application/octet-stream","payload":"` + randomBase64(payloadBytes) + `"}}`
-		return post("/penstock.v1.TaskService/Enqueue", "Content-Type: application/json", body)
-	})
-	return func() int {
-		c.roundTrip(request())
-		return 1
-	}
-}

@@ -27,7 +27,7 @@ const payloadBytes = 256
 // A workload prepares a connection. The function that it returns runs one iteration and counts its messages.
 type workload func(c connection, number int) func() int
 
-var workloads = map[string]workload{"sqs": sqsCycle, "poll": sqsIdlePoll, "enqueue": jsonEnqueue, "redis": redisList}
+var workloads = map[string]workload{"sqs": sqsCycle, "poll": sqsIdlePoll, "redis": redisList}
 
 type connection struct {
 	socket net.Conn
@@ -45,7 +45,7 @@ func main() {
 	flag.Parse()
 	prepare, known := workloads[flag.Arg(0)]
 	if !known || *port == 0 {
-		log.Fatal("usage: load -port PORT [OPTION...] sqs|poll|enqueue|redis")
+		log.Fatal("usage: load -port PORT [OPTION...] sqs|poll|redis")
 	}
 	iterations := make([]func() int, *connections)
 	for number := range iterations {
