@@ -116,7 +116,7 @@ class Prefetcher:
         with self._lock:
             if not poller.is_stopped:
                 if self._has_queue_order:
-                    warn_once("queue_order_strategy has no effect, because the queues are in different partitions")
+                    warn_once("queue_order_strategy has no effect across partitions; put the queues in one partition")
                 self._replace_pollers([[queue] for queue in self._queues])
 
     def request(self, queues: list[str], count: int) -> pb.LeaseRequest:

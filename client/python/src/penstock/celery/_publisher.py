@@ -83,7 +83,10 @@ def _route(
                     "not_found",
                 )
             if "task" in envelope.headers:
-                warn_once(f"No queue is bound to {exchange!r}, so only running Broadcast consumers get its tasks")
+                warn_once(
+                    f"No queue is bound to {exchange!r}, so only running Broadcast consumers get its tasks; to store "
+                    "them, add a queue of this exchange to task_queues"
+                )
         grouped, priority = _inherit_group(envelope, settings.group_header), properties["priority"]
         specs = [to_spec(grouped, queue, routes.priorities.convert(priority, queue), settings) for queue in queues]
         if has_readers or not queues:

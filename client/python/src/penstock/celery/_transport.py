@@ -48,7 +48,7 @@ class Transport(base.Transport):
             if client.transport_options.get(name) and not self.settings.prefix:
                 raise ImproperlyConfigured(f"{name} is not supported; put it in the URL: penstock://HOST:PORT/PREFIX")
         if ignored := ignored_options(client):
-            warn_once(f"Penstock ignores these broker_transport_options: {', '.join(ignored)}")
+            warn_once(f"Penstock ignores these broker_transport_options: {', '.join(ignored)}; remove them")
         self.channels: list[Channel] = []
         self._channel_ids = itertools.count(1)
         self._idle_connections: list[Http] = []
