@@ -199,3 +199,23 @@ def test_a_child_survives_sigterm_while_it_starts(tmp_path: Path) -> None:
     """
     with python(tmp_path, source, "app.py"):
         assert default_client().enqueue("q", "mask", max_attempts=1).wait(PATIENCE) == 0
+
+
+@pytest.mark.parametrize("configured_by_import", [True, False])
+def test_a_child_does_not_run_without_a_django_setting(tmp_path: Path, configured_by_import: bool) -> None:
+    source = f"""
+        import django, penstock
+        from django.conf import settings
+        worker = penstock.Worker(queues=["q"], processes=True)
+        worker.handler("t")(lambda: hasattr(settings, "RULE"))
+        if {configured_by_import} or __name__ == "__main__":
+            settings.configure(RULE=lambda: None)
+            django.setup()
+        if __name__ == "__main__": worker.run()
+    """
+    with python(tmp_path, source):
+        task = default_client().enqueue("q", "t", max_attempts=1)
+        if configured_by_import:
+            assert task.wait(PATIENCE) is True
+        else:
+            assert "cannot pass the setting RULE" in death_of(task)[1]

@@ -15,8 +15,6 @@ from penstock._handlers.references import refer, resolve
 from penstock._hooks import Hooks
 from penstock._worker import django_connections
 
-_log = logging.getLogger("penstock.worker")
-
 
 class ChildSetup:
     """Created in the worker, pickled, and applied in each child."""
@@ -64,11 +62,12 @@ class _Django:
         self._database_names = {alias: each["NAME"] for alias, each in settings.DATABASES.items() if "NAME" in each}
         self._discovers = "penstock.django.management.commands.penstock_worker" in sys.modules
         self._settings: dict[str, bytes] = {}
+        self._problem = ""
         for name in () if self.module else filter(str.isupper, vars(settings._wrapped)):
             try:
                 self._settings[name] = pickle.dumps(getattr(settings, name))
             except Exception as error:
-                _log.warning("cannot pass the setting %s to child processes: %s; use a settings module", name, error)
+                self._problem = f"cannot pass the setting {name} to child processes: {error}; use a settings module"
 
     def apply(self) -> None:
         import django
@@ -77,6 +76,8 @@ class _Django:
         if self.module:
             os.environ["DJANGO_SETTINGS_MODULE"] = self.module
         elif not settings.configured:
+            if self._problem:
+                raise TypeError(self._problem)
             settings.configure(**{name: pickle.loads(value) for name, value in self._settings.items()})
         for alias, name in self._database_names.items():
             if alias in settings.DATABASES:
