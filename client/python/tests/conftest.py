@@ -38,5 +38,4 @@ def _no_token_of_the_user(monkeypatch: pytest.MonkeyPatch) -> None:
 def _no_earlier_warnings(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("PENSTOCK_IGNORE_WARNINGS", raising=False)
     _warnings.ignored.clear()
-    _warnings._by_subject.reset()
-    _warnings._by_task.reset()
+    _warnings._logged_at.clear()

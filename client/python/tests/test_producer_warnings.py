@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from pathlib import Path
 from typing import Any
 
@@ -60,7 +61,7 @@ def test_a_warning_can_be_ignored(caplog: Log, monkeypatch: pytest.MonkeyPatch) 
     penstock.ignore_warning("first")
     monkeypatch.setenv("PENSTOCK_IGNORE_WARNINGS", "second:other, third:subject")
     for code in ("first", "second", "second", "third"):
-        warn(code, "subject", "a message")
+        warn(code, "subject", "a message", logging.getLogger("penstock"))
     assert warnings_in(caplog) == ["second"]
 
 

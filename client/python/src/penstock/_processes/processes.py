@@ -115,7 +115,7 @@ class Processes:
 
     def _preload(self, *, force: bool) -> Preloader | None:
         if sys.platform != "linux":
-            warn("skipped-preload", "platform", "child processes are spawned, because preload needs Linux", _log.name)
+            warn("skipped-preload", "platform", "preload needs Linux, so child processes are spawned; omit it", _log)
             return None
         from penstock._processes.preload import generators, preloader, template
 

@@ -81,7 +81,7 @@ class Drainer:
                 str(self._directory.path),
                 f"spooled tasks stay in {self._directory.path} until another client or `penstock spool flush` delivers "
                 "them; flush before closing if the disk does not outlive the process",
-                _log.name,
+                _log,
             )
 
     def _run(self) -> None:

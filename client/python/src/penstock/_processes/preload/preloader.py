@@ -75,7 +75,11 @@ class Preloader:
             self._template.kill()
             if not self._template.has_forked:
                 self._paused_until = monotonic() + _RETRY_DELAY
-            _warn("failed", f"the template process failed: {str(error) or 'it exited'}; it will be restarted")
+            _warn(
+                "failed",
+                f"the template process failed: {str(error) or 'it exited'}; it will be restarted. If it fails again, "
+                "fix the error that it prints, or omit preload",
+            )
         return None
 
     def close(self) -> None:
@@ -86,7 +90,7 @@ class Preloader:
 
 
 def _warn(subject: str, reason: str) -> None:
-    warn("skipped-preload", subject, f"child processes are spawned instead of forked, because {reason}", _log.name)
+    warn("skipped-preload", subject, f"child processes are spawned instead of forked, because {reason}", _log)
 
 
 class _Unsafe(Exception):
@@ -119,7 +123,11 @@ class _Template:
                     raise EOFError("it exited while importing the application")
                 self._ready = True
             elif monotonic() > self._import_deadline:
-                _warn("slow", f"the template process is still importing the application after {_IMPORT_WAIT:g} s")
+                _warn(
+                    "slow",
+                    f"the template process is still importing the application after {_IMPORT_WAIT:g} s; move slow "
+                    "work to first use or to an on_start hook",
+                )
                 break
         return self._ready
 
