@@ -71,16 +71,13 @@ test('options come before the file variable, and that before the token variable'
 });
 
 test('a file may be written as Windows does', () => {
-  const text = `\uFEFF ${tokens.ann}\r\n\r\n`;
-  for (const bytes of [Buffer.from(text), Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
-    writeFileSync(tokenFile, bytes);
-    assert.equal(findToken({ tokenFile })?.token, tokens.ann);
-  }
+  writeFileSync(tokenFile, `\uFEFF ${tokens.ann}\r\n\r\n`);
+  assert.equal(findToken({ tokenFile })?.token, tokens.ann);
 });
 
 test('a file that holds no token is named, and its content is not', () => {
   const secret = 'very-secret';
-  const contents = ['', ' \n', `${secret} a`, `${secret}\na`, `${secret}\xff`, secret.repeat(1304), '\xfe\xffa'];
+  const contents = ['', ' \n', `${secret} a`, `${secret}\na`, `${secret}\xff`, secret.repeat(1304), '\xff\xfea\0'];
   for (const content of contents) {
     writeFileSync(tokenFile, content, 'latin1');
     assertRefused(() => new Client({ tokenFile }), tokenFile, secret);

@@ -4,7 +4,6 @@ package token
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -124,24 +123,9 @@ func read(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	token, ok := parse(textOf(data))
+	token, ok := parse(string(data))
 	if !ok || len(data) > fileBytes {
 		return "", fmt.Errorf("%s must contain a token of %s, and nothing else", file, rule)
 	}
 	return token, nil
-}
-
-// textOf also understands UTF-16 with a byte order mark, which PowerShell writes.
-func textOf(data []byte) string {
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(data) < 2 || len(data)%2 != 0 || order.Uint16(data) != 0xfeff {
-			continue
-		}
-		var text strings.Builder
-		for at := 0; at < len(data); at += 2 {
-			text.WriteRune(rune(order.Uint16(data[at:])))
-		}
-		return text.String()
-	}
-	return string(data)
 }

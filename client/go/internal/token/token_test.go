@@ -17,7 +17,7 @@ func write(t *testing.T, file, content string) {
 
 func TestAFileMayBeWrittenAsWindowsDoes(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
-	for _, content := range []string{"ab", " ab\r\n\r\n", "\xef\xbb\xbfab\n", "\xff\xfea\x00b\x00\r\x00\n\x00", "\xfe\xff\x00a\x00b\x00\n"} {
+	for _, content := range []string{"ab", " ab\r\n\r\n", "\xef\xbb\xbfab\n"} {
 		write(t, file, content)
 		if source, err := OfFile(file); source.fromFile(false) != "ab" {
 			t.Errorf("%q: got %q, %v", content, source.fromFile(false), err)
@@ -27,7 +27,7 @@ func TestAFileMayBeWrittenAsWindowsDoes(t *testing.T) {
 
 func TestAFileThatHoldsNoTokenIsNamedAndItsContentIsNot(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
-	for _, content := range []string{"", " \n", "secret secret", "secret\nsecret", "secret\xff", "secret\x00", strings.Repeat("secret", 2390), "\xff\xfes"} {
+	for _, content := range []string{"", " \n", "secret secret", "secret\nsecret", "secret\xff", "secret\x00", strings.Repeat("secret", 2390), "\xff\xfes\x00"} {
 		write(t, file, content)
 		_, err := OfFile(file)
 		if err == nil || !strings.Contains(err.Error(), file) || strings.Contains(strings.ReplaceAll(err.Error(), file, ""), "secret") {

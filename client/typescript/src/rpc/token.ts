@@ -137,7 +137,7 @@ function ofFile(file: unknown, field: string): TokenSource {
     if (usual.test(file)) throw invalidField(field, 'expected a file path, got a token');
     throw invalidField(field, `cannot read ${file}: ${(error as NodeJS.ErrnoException).code}`, { cause: error });
   }
-  const token = bytes.length > fileBytes ? undefined : tokenIn(textOf(bytes));
+  const token = bytes.length > fileBytes ? undefined : tokenIn(bytes.toString());
   if (token === undefined) throw invalidField(field, `${file} must contain a token of ${rule}, and nothing else`);
   // The process may change its folder.
   return { token, file: resolve(file) };
@@ -155,11 +155,4 @@ function readStart(file: string): Buffer {
   } finally {
     closeSync(descriptor);
   }
-}
-
-/** PowerShell writes UTF-16, with a byte order mark. */
-function textOf(bytes: Buffer): string {
-  const mark = bytes.length % 2 === 0 ? bytes.toString('hex', 0, 2) : '';
-  if (mark === 'feff') return bytes.swap16().toString('utf16le');
-  return bytes.toString(mark === 'fffe' ? 'utf16le' : 'utf8');
 }
