@@ -90,7 +90,7 @@ test('one address keeps forwarding after an unreachable leader', () => {
   const route = routeOf(a);
   assert.deepEqual(fail(route, [other, undefined, other, undefined]), [other, a, a, a]);
   assert.deepEqual(route.turn.forward, { 'penstock-forward': '1' });
-  assert.deepEqual(fail(route, [other], 2500), [other], 'older brokers do not forward');
+  assert.deepEqual(fail(route, [other], 2500), [other]);
 });
 
 test('a list forwards only to the leader that was unreachable', () => {

@@ -158,7 +158,7 @@ func TestOneAddressKeepsForwardingAfterAnUnreachableLeader(t *testing.T) {
 	if !route.Turn().forward {
 		t.Error("streams are not forwarded")
 	}
-	expectTurns(t, route, 2.5, []error{names(other)}, other) // older brokers do not forward
+	expectTurns(t, route, 2.5, []error{names(other)}, other)
 }
 
 func TestAListForwardsOnlyToTheLeaderThatWasUnreachable(t *testing.T) {

@@ -42,7 +42,6 @@ func (l *Limits) take(welcome *pb.Welcome) {
 	set(&l.ErrorText, welcome.MaxErrorBytes)
 	set(&l.LogLine, welcome.MaxLogLineBytes)
 	set(&l.Checkpoint, welcome.MaxCheckpointBytes)
-	l.Message = DefaultLimits.Message
 	set(&l.Message, welcome.MaxMessageBytes)
 	l.ErrorText, l.LogLine = min(l.ErrorText, l.Message/4), min(l.LogLine, l.Message/4)
 	if welcome.MaxLogBytes != nil {

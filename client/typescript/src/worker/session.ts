@@ -295,17 +295,16 @@ class Session {
     this.welcomed = true;
     this.everWelcomed = true;
     this.awayReasons.clear();
-    const { limits } = this.core;
     this.core.limits = {
-      result: welcome.maxResultBytes || limits.result,
-      error: welcome.maxErrorBytes || limits.error,
-      logLine: welcome.maxLogLineBytes || limits.logLine,
-      log: welcome.maxLogBytes ?? limits.log,
-      checkpoint: welcome.maxCheckpointBytes || limits.checkpoint,
-      message: welcome.maxMessageBytes || limits.message,
+      result: welcome.maxResultBytes,
+      error: welcome.maxErrorBytes,
+      logLine: welcome.maxLogLineBytes,
+      log: welcome.maxLogBytes!,
+      checkpoint: welcome.maxCheckpointBytes,
+      message: welcome.maxMessageBytes,
     };
     const { resumed, lease, lostTaskIds, cancelledTaskIds } = welcome;
-    cancels.push(...this.core.onWelcome(resumed, lease ?? 30_000, lostTaskIds, cancelledTaskIds, time));
+    cancels.push(...this.core.onWelcome(resumed, lease!, lostTaskIds, cancelledTaskIds, time));
     this.tell({ kind: 'connected', broker: this.address, limits: this.core.limits });
   }
 
