@@ -2,19 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkView } from './support/browser';
-import { cookieOf, logIn, seeError, seeUser, signOut, startWithProvider, statusWith } from './support/provider';
+import { cookieOf, failToSignIn, logIn, signIn, signOut, startWithTab, statusWith } from './support/provider';
 
 test('a member of a group signs in through the provider, returns to the page, and signs out', async (t) => {
-  const { provider, broker } = await startWithProvider(t);
-  const tab = await provider.openTab(t, broker.url, 'audit?who=oidc%3Acorp%3Aann%40example.com');
+  const { provider, broker, tab } = await startWithTab(t, 'audit?who=oidc%3Acorp%3Aann%40example.com');
   const requested = tab.page.url();
-  await logIn(tab, 'bob');
-  await seeError(tab, /No access rule applies to oidc:corp:bob@example.com.*Your groups are staff/);
-  assert.equal(await cookieOf(tab), '');
+  await failToSignIn(tab, 'bob', /No access rule applies to oidc:corp:bob@example.com.*Your groups are staff/);
   await checkView(tab, 'oidc-no-rule');
 
-  await logIn(tab, 'ann');
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann');
   assert.equal(tab.page.url(), requested);
   await tab.see('oidc:corp:ann@example.com', tab.row('SignIn'));
   await checkView(tab, 'oidc-signed-in');

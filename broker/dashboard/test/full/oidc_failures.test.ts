@@ -9,29 +9,28 @@ import {
   addRule,
   clientSecret,
   cookieOf,
+  failToSignIn,
   logIn,
   seeError,
-  seeUser,
+  signIn,
   signOut,
   startWithProvider,
+  startWithTab,
   statusWith,
 } from '../support/provider';
 
 test('an outage, a denial and a wrong client secret are explained, and tokens still work', async (t) => {
-  const { provider, broker, secretFile } = await startWithProvider(t);
-  const tab = await provider.openTab(t, broker.url);
+  const { provider, broker, secretFile, tab } = await startWithTab(t);
   await tab.button('Sign in with Acme').click();
   await tab.button('Deny').click();
   await seeError(tab, 'Acme did not sign you in (access_denied: not assigned to <b>this</b> app)');
 
   writeFileSync(secretFile, 'outdated');
-  await logIn(tab, 'ann');
-  await seeError(tab, /check client_id and client_secret_file.*invalid_client/);
+  await failToSignIn(tab, 'ann', /check client_id and client_secret_file.*invalid_client/);
   writeFileSync(secretFile, clientSecret);
 
   provider.onResponse = (path) => (provider.down ||= path.startsWith('/auth/'));
-  await logIn(tab, 'ann');
-  await seeError(tab, 'cannot reach Acme');
+  await failToSignIn(tab, 'ann', /cannot reach Acme/);
   await tab.page.reload();
   await tab.button('Sign in with Acme').click();
   await seeError(tab, 'cannot reach Acme');
@@ -42,13 +41,11 @@ test('an outage, a denial and a wrong client secret are explained, and tokens st
 
   provider.onResponse = undefined;
   provider.down = false;
-  await logIn(tab, 'ann');
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann');
 });
 
 test("a provider's response works once, and only for the attempt that requested it", async (t) => {
-  const { provider, broker } = await startWithProvider(t);
-  const tab = await provider.openTab(t, broker.url);
+  const { provider, broker, tab } = await startWithTab(t);
   await tab.page.route('**/oidc-finish', (route) => route.abort());
   const [request] = await Promise.all([tab.page.waitForRequest('**/oidc-finish'), logIn(tab, 'ann')]);
   const valid = request.postDataJSON() as Record<string, string>;
@@ -79,8 +76,7 @@ test("a provider's response works once, and only for the attempt that requested 
 });
 
 test('invalid ID tokens and user information are rejected', async (t) => {
-  const { provider, broker } = await startWithProvider(t);
-  const tab = await provider.openTab(t, broker.url);
+  const { provider, tab } = await startWithTab(t);
   let earlier = '';
   const part = (token: unknown, index: number) => String(token).split('.')[index];
   const unsigned = Buffer.from('{"alg":"none"}').toString('base64url');
@@ -101,15 +97,12 @@ test('invalid ID tokens and user information are rejected', async (t) => {
       if (path === '/token') earlier ||= String(body.id_token);
       if (path === endpoint) Object.assign(body, change(body));
     };
-    await logIn(tab, 'ann');
-    assert.match(await tab.page.getByRole('alert').innerText(), error);
-    assert.equal(await cookieOf(tab), '');
+    await failToSignIn(tab, 'ann', error);
   }
 });
 
 test('a failed UserInfo request costs only the groups, and never hides an unverified address', async (t) => {
-  const { provider, broker } = await startWithProvider(t, [], { conformIdTokenClaims: false });
-  const tab = await provider.openTab(t, broker.url);
+  const { provider, broker, tab } = await startWithTab(t, '', { conformIdTokenClaims: false });
   provider.users.ann = provider.users.bob = {};
   provider.users.eve = { email_verified: undefined };
   provider.users.zoe = { email_verified: false };
@@ -130,12 +123,9 @@ test('a failed UserInfo request costs only the groups, and never hides an unveri
       ['eve', "lacks the claim 'email_verified'"],
       ['zoe', 'has not verified this email address'],
     ] as const) {
-      await logIn(tab, user);
-      assert.match(await tab.page.getByRole('alert').innerText(), new RegExp(`${problem}.*${cause}`));
-      assert.equal(await cookieOf(tab), '');
+      await failToSignIn(tab, user, new RegExp(`${problem}.*${cause}`));
     }
-    await logIn(tab, 'ann');
-    await seeUser(tab, 'ann');
+    await signIn(tab, 'ann');
     assert.equal(await statusWith(await cookieOf(tab), broker.url), 200);
     await signOut(tab);
   }

@@ -12,12 +12,14 @@ import {
   addRule,
   cookieOf,
   editAccessFile,
+  failToSignIn,
   IdentityProvider,
-  logIn,
   seeError,
   seeUser,
+  signIn,
   signOut,
   startWithProvider,
+  startWithTab,
   statusWith,
 } from '../support/provider';
 
@@ -36,18 +38,15 @@ test('a user with 1,000 groups signs in behind nginx, which strips a prefix', as
   provider.users[user] = { groups };
   await nginx.start(`location /ops/jobs/ { proxy_pass ${broker.url}; proxy_set_header Host $http_host; }`);
   const tab = await provider.openTab(t, url, 'workers');
-  await logIn(tab, user);
-  await seeError(tab, 'and 995 more');
+  await failToSignIn(tab, user, /and 995 more/);
   addRule(broker, principals.slice(-100), 'read');
-  await logIn(tab, user);
-  await seeUser(tab, user);
+  await signIn(tab, user);
   assert.equal(tab.page.url(), `${url}#/workers`);
   assert.deepEqual(await tab.page.context().cookies(`${nginx.url}ops/other/`), []);
   await checkView(tab, 'oidc-long-name');
   await signOut(tab);
   addRule(broker, principals, 'read');
-  await logIn(tab, user);
-  await seeError(tab, 'through fewer groups');
+  await failToSignIn(tab, user, /through fewer groups/);
 });
 
 test('web.url is the only place to sign in, and an anonymous visitor keeps the page', async (t) => {
@@ -65,22 +64,18 @@ test('web.url is the only place to sign in, and an anonymous visitor keeps the p
   await untilStatus(200, '', broker.url);
   const tab = await provider.openTab(t, url, 'schedules');
   await tab.link('Sign in').click();
-  await logIn(tab, 'ann');
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann');
   assert.equal(tab.page.url(), `${url}#/schedules`);
   await signOut(tab);
   await tab.open(`sign-in?next=${provider.url}`);
-  await logIn(tab, 'ann');
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann');
   assert.equal(tab.page.url(), `${url}#/`);
 });
 
 test('a session follows the access file, survives key rotation, and expires', async (t) => {
-  const { provider, broker } = await startWithProvider(t);
+  const { provider, broker, tab } = await startWithTab(t, 'queues');
   await broker.enqueue({ queue: 'q', type: 't' });
-  const tab = await provider.openTab(t, broker.url, 'queues');
-  await logIn(tab, 'ann');
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann');
   const pause = [await cookieOf(tab), broker.url, 'PauseQueue', { name: 'q' }] as const;
   editAccessFile(broker, 'group:corp:sre', 'ann@example.com');
   await untilStatus(403, ...pause);
@@ -112,8 +107,7 @@ test('a session follows the access file, survives key rotation, and expires', as
 
   provider.register([broker.url]);
   await signOut(tab);
-  await logIn(tab, 'ann');
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann');
   assert.equal(await statusWith(...pause), 200);
 
   await broker.kill();
@@ -122,13 +116,11 @@ test('a session follows the access file, survives key rotation, and expires', as
 });
 
 test('a pasted JWT signs in only while its audience is accepted', async (t) => {
-  const { provider, broker } = await startWithProvider(t, [], { conformIdTokenClaims: false });
+  const { provider, broker, tab } = await startWithTab(t, '', { conformIdTokenClaims: false });
   provider.users.ann = { groups: [...Array.from({ length: 200 }, () => randomUUID()), 'sre'] };
   let token = '';
   provider.onResponse = (path, body) => path === '/token' && (token = String(body.id_token));
-  const tab = await provider.openTab(t, broker.url);
-  await logIn(tab, 'ann');
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann');
   await signOut(tab);
   await tab.button('Use a token').click();
   await tab.page.getByLabel('Token').fill(token);
@@ -164,15 +156,13 @@ test('a public client signs in through a round-robin load balancer, across a fai
   await nginx.start('location / { proxy_pass http://brokers; }', `upstream brokers { ${servers} }`);
 
   const tab = await provider.openTab(t, nginx.url);
-  await logIn(tab, 'ann');
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann');
   const revoked = await cookieOf(tab);
   for (const { host } of brokers) await untilStatus(200, revoked, `http://${host}/`);
   await signOut(tab);
 
   const survivors = brokers.filter(({ role }) => role !== 'leads').map(({ host }) => `http://${host}/`);
-  await logIn(tab, 'ann', () => cluster.run(['kill', brokers.find(({ role }) => role === 'leads')!.name], variables));
-  await seeUser(tab, 'ann');
+  await signIn(tab, 'ann', () => cluster.run(['kill', brokers.find(({ role }) => role === 'leads')!.name], variables));
   for (const url of survivors) {
     await untilStatus(200, await cookieOf(tab), url);
     assert.equal(await statusWith(revoked, url), 401);

@@ -1,4 +1,5 @@
 // A real OpenID Connect provider. It has its own IP address, so the browser treats it as another site.
+import assert from 'node:assert/strict';
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -106,6 +107,12 @@ export async function startWithProvider(t: TestContext, options: string[] = [], 
   return { provider, broker, secretFile };
 }
 
+/** Also opens a tab, which shows the sign-in page in place of `address`. */
+export async function startWithTab(t: TestContext, address = '', configuration: Configuration = {}) {
+  const started = await startWithProvider(t, [], configuration);
+  return { ...started, tab: await started.provider.openTab(t, started.broker.url, address) };
+}
+
 export function editAccessFile({ accessFile }: Broker, from: string | RegExp, to: string): void {
   writeFileSync(`${accessFile}.new`, readFileSync(accessFile, 'utf8').replace(from, to), { mode: 0o600 });
   renameSync(`${accessFile}.new`, accessFile);
@@ -125,6 +132,17 @@ export async function logIn(tab: Tab, user: string, meanwhile?: () => unknown): 
 
 export const seeUser = (tab: Tab, user: string) => tab.see(`${user}@example.com`, tab.page.locator('.caller'));
 export const seeError = (tab: Tab, text: string | RegExp) => tab.see(text, tab.page.getByRole('alert'));
+
+export async function signIn(tab: Tab, user: string, meanwhile?: () => unknown): Promise<void> {
+  await logIn(tab, user, meanwhile);
+  await seeUser(tab, user);
+}
+
+export async function failToSignIn(tab: Tab, user: string, error: RegExp): Promise<void> {
+  await logIn(tab, user);
+  assert.match(await tab.page.getByRole('alert').innerText(), error);
+  assert.equal(await cookieOf(tab), '');
+}
 
 export async function signOut(tab: Tab): Promise<void> {
   await Promise.all([tab.page.waitForEvent('load'), tab.page.getByRole('button', { name: 'Sign out' }).click()]);
