@@ -5,7 +5,7 @@ import type { Field } from './action';
 const normalize = (name: string) => name.toLowerCase().replace(/[\s_-]/g, '');
 
 /** The label without its explanation in parentheses. */
-export const shortLabel = ({ label }: Field): string => label.replace(/ \([^%]*\)$/, '');
+const shortLabel = ({ label }: Field): string => label.replace(/ \([^%]*\)$/, '');
 
 function fieldAt(apiPath: string, fields: Field[]): Field | undefined {
   const endsWith = (end?: string) => !!end && `.${normalize(apiPath)}`.endsWith(`.${normalize(end)}`);

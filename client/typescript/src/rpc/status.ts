@@ -25,7 +25,7 @@ const codes: readonly (ErrorCode | undefined)[] = [
 ];
 
 /** Fields have the names that they have in this library: `runTimeout`, not `run_timeout`. */
-export function fieldName(field: string): string {
+function fieldName(field: string): string {
   return field.replace(/_([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
 }
 
