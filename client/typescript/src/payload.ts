@@ -70,22 +70,16 @@ export function decodeValue(
   field = 'payload',
 ): unknown {
   if (codec !== undefined) return decodeWith(codec, bytes, contentType, field);
-  const otherType = contentType !== json && contentType !== '' && !jsonVariant.test(contentType);
-  if (otherType && !declaresJson.test(contentType)) return rawValue(bytes, contentType);
+  if (contentType !== json && contentType !== '' && !jsonVariant.test(contentType) && !declaresJson.test(contentType))
+    return contentType.startsWith('text/') && isUtf8(bytes) ? bytes.toString() : bytes;
   if (bytes.length === 0) return undefined;
   try {
     return fromJson(bytes, field);
   } catch (error) {
-    // Handlers rely on receiving data of a type such as text/json raw if it cannot be decoded.
-    if (otherType) return rawValue(bytes, contentType);
     if (error instanceof PenstockError) throw error;
     if (contentType === '') return bytes;
     throw new PenstockError('INVALID_ARGUMENT', `invalid JSON: ${(error as Error).message}`, { cause: error });
   }
-}
-
-function rawValue(bytes: Buffer, contentType: string): string | Buffer {
-  return contentType.startsWith('text/') && isUtf8(bytes) ? bytes.toString() : bytes;
 }
 
 /** Validates the option `codecs`. A misplaced codec would silently fall back to JSON. */

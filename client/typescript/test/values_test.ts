@@ -93,9 +93,7 @@ test('the content type decides whether a payload is parsed', () => {
   for (const type of mediaTypes.other) assert.equal(String(decode(type)), '[1]', type);
 });
 
-test('undecodable data of an unusual JSON type arrives raw', () => {
-  const data = Buffer.from('{');
-  assert.equal(decodeValue(data, 'text/json', undefined), '{');
-  assert.equal(decodeValue(data, 'Application/JSON', undefined), data);
-  assert.throws(() => decodeValue(data, 'application/json', undefined), /invalid JSON/);
+test('invalid JSON is rejected with every content type that declares JSON', () => {
+  for (const type of mediaTypes.json)
+    assert.throws(() => decodeValue(Buffer.from('{'), type, undefined), /invalid JSON/, type);
 });
