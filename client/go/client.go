@@ -24,7 +24,6 @@ import (
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/shape"
 	"penstock.internal/penstock/internal/spool"
-	"penstock.internal/penstock/internal/warning"
 )
 
 // ClientOptions of a client. The zero value suits a service beside its broker.
@@ -72,8 +71,7 @@ type Client struct {
 	closed  sync.Once
 	logger  *slog.Logger
 
-	spool    *spool.Spool // nil without SpoolDir
-	warnings warning.Log
+	spool *spool.Spool // nil without SpoolDir
 
 	middleware atomic.Pointer[[]EnqueueMiddleware]
 	backend    bridge.Backend // replaces all connections in a client of penstocktest.Queue
@@ -106,14 +104,13 @@ func newClient(options ClientOptions, getenv environment) (*Client, error) {
 	}
 	closing, end := context.WithCancel(context.Background())
 	client := &Client{
-		logger:   orDefault(options.Logger, slog.Default()),
-		warnings: warning.Log{Logger: options.Logger},
-		closing:  closing,
-		close:    end,
-		options:  connection,
-		caller:   rpc.NewCaller(connection, channel),
-		stream:   enqueue.NewStream(channel, connection, options.InFlightBytes),
-		waits:    waits{options: connection, connections: []*waitConnection{{channel: channel}}},
+		logger:  orDefault(options.Logger, slog.Default()),
+		closing: closing,
+		close:   end,
+		options: connection,
+		caller:  rpc.NewCaller(connection, channel),
+		stream:  enqueue.NewStream(channel, connection, options.InFlightBytes),
+		waits:   waits{options: connection, connections: []*waitConnection{{channel: channel}}},
 	}
 	if err := client.openSpool(options); err != nil {
 		_ = client.Close() // nothing has connected yet

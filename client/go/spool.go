@@ -35,7 +35,7 @@ func (c *Client) openSpool(options ClientOptions) (err error) {
 	}
 	c.spool, err = spool.Open(spool.Options{
 		Dir: options.SpoolDir, MaxBytes: maxBytes, Timeout: timeout, Logger: c.logger,
-		Warnings: &c.warnings, Endpoint: strings.Join(c.options.Addresses, ","),
+		Endpoint: strings.Join(c.options.Addresses, ","),
 		Send: func(ctx context.Context, request *pb.EnqueueManyRequest) (*pb.EnqueueManyResponse, error) {
 			response := &pb.EnqueueManyResponse{}
 			return response, c.caller.Call(ctx, "TaskService/EnqueueMany", request, response, false)

@@ -11,6 +11,6 @@ func IgnoreWarning(code string, subjects ...string) {
 		subjects = []string{""}
 	}
 	for _, subject := range subjects {
-		warning.Ignore(warning.Code(code), subject)
+		warning.Ignore(code, subject)
 	}
 }

@@ -32,7 +32,7 @@ func TestWarningsCanBeIgnored(t *testing.T) {
 	penstock.IgnoreWarning("unflushed-spool", "by-call")
 	for subject, codes := range map[string]string{"warn": "unflushed-spool", "by-variable": "", "by-call": ""} {
 		book := &logBook{}
-		(&warning.Log{Logger: book.logger()}).Raise(warning.UnflushedSpool, subject, "tasks remain")
+		warning.Log(book.logger(), "unflushed-spool", subject, "tasks remain")
 		book.expectWarnings(t, codes)
 	}
 }

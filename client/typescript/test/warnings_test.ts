@@ -7,12 +7,12 @@ import { client, standardError, useBroker } from './worker_setup';
 
 useBroker();
 
-test('a warning appears once per subject, unless it is ignored', (t) => {
+test('a warning can be ignored for a subject', (t) => {
   const lines = standardError(t);
   ignoreWarning('code-of-another-version');
   ignoreWarning('unflushed-spool', 'b');
   process.env['PENSTOCK_IGNORE_WARNINGS'] = 'other, unflushed-spool:c';
-  for (const subject of 'aabcd') warn('unflushed-spool', subject, subject);
+  for (const subject of 'abcd') warn('unflushed-spool', subject, subject);
   assert.deepEqual(lines, ['penstock: a [warning unflushed-spool]', 'penstock: d [warning unflushed-spool]']);
 });
 

@@ -26,7 +26,6 @@ type Options struct {
 	MaxBytes int64
 	Timeout  time.Duration // before a request is spooled
 	Logger   *slog.Logger
-	Warnings *warning.Log
 	Endpoint string // the comma-separated addresses of the client
 	Send     func(context.Context, *pb.EnqueueManyRequest) (*pb.EnqueueManyResponse, error)
 }
@@ -72,7 +71,7 @@ func (s *Spool) Close() {
 	defer cancel()
 	if err := s.Flush(ctx); err != nil && s.hasOwnFiles() {
 		message := "spooled tasks stay in " + s.options.Dir + " until another client or `penstock spool flush` delivers them; call FlushSpool before Close if the disk does not outlive the process"
-		s.options.Warnings.Raise(warning.UnflushedSpool, s.options.Dir, message, "reason", describe(err))
+		warning.Log(s.options.Logger, "unflushed-spool", s.options.Dir, message, "reason", describe(err))
 	}
 }
 
