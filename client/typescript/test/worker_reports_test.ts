@@ -77,8 +77,6 @@ test("a periodic declaration keeps an operator's note, resets other settings, an
     worker.handle('a', String, { periodic: { interval: '1h', name } }).start();
     await until(done);
     await worker.stop();
-    // A worker that stops while it replaces its stream sends no goodbye, so the broker notices it later.
-    await until(async () => !(await client.schedules.get(name)).declaredBy);
   };
   await deploy('old', async () => (await client.schedules.list()).items.length);
   await client.schedules.update('old', {

@@ -63,6 +63,11 @@ export class Channel {
     return this.pause(this.route.inCluster ? Infinity : 0);
   }
 
+  /** Lets the next `ready` connect, however recently an attempt has failed. */
+  endPause(): void {
+    this.link.endPause();
+  }
+
   hold(): void {
     if (this.holds++ === 0) for (const link of this.links) link.hold(true);
   }

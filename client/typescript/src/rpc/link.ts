@@ -75,6 +75,10 @@ export class Link {
     return Math.max(0, this.retryAt - elapsed());
   }
 
+  endPause(): void {
+    this.retryAt = -Infinity;
+  }
+
   hold(held: boolean): void {
     this.held = held;
     for (const session of this.calls.keys()) {

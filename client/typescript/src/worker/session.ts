@@ -36,7 +36,7 @@ const goodbyeTime = 2000;
 /** Metrics count a completion once it is acknowledged, so an idle worker asks for late acknowledgements after this time. */
 const acknowledgementDelay = 100;
 
-/** The longest backoff of a rejected worker that has tasks, which the broker keeps only for its session grace period. */
+/** The longest backoff of a worker that stops, or is rejected and has tasks: its session lasts only for a grace period. */
 const pauseWithTasks = 500;
 
 /** The configuration of the worker or the broker has to change before a Hello can succeed. */
@@ -63,6 +63,9 @@ class Session {
   private flushing = false;
   private askedToDrain = false;
   private stopping = false;
+  /** Only the goodbye remains. It is sent on each stream until the broker has ended the session. */
+  private leaving = false;
+  private saidGoodbye = false;
   private interrupted = false;
   private ended = false;
   /** By address: each is told once, not at every attempt. */
@@ -173,6 +176,9 @@ class Session {
 
   private async connect(): Promise<void> {
     if (this.ended) return;
+    clearTimeout(this.reconnectTimer);
+    this.reconnectTimer = undefined;
+    if (this.stopping) this.channel.endPause();
     this.address = this.channel.route.turn.endpoint.text;
     try {
       await this.channel.ready();
@@ -209,12 +215,15 @@ class Session {
     this.lastFrame = Infinity;
     this.letBegin();
     this.welcomed = false;
+    this.saidGoodbye = false;
     this.core.onDisconnected();
   }
 
   private onEnd(error: PenstockError | undefined): void {
     const wasConnected = this.welcomed;
     this.leaveStream();
+    // OK answers a goodbye. NOT_FOUND may follow one whose answer was lost.
+    if (this.leaving && (error === undefined || error.code === 'NOT_FOUND')) this.sessionId = '';
     if (error?.code === 'NOT_FOUND' && this.sessionId !== '') {
       // What we hold was given to others. A new session begins with the next Hello.
       this.sessionId = '';
@@ -246,11 +255,12 @@ class Session {
 
   private reconnect(kind: 'disconnected' | 'tokenExpired' | 'rejected', reason: string, pause: number): void {
     this.notify();
-    if (this.ended || (this.stopping && this.core.idle)) return;
+    if (this.ended || (this.stopping && this.sessionId === '')) return;
     if (this.awayReasons.get(this.address) !== reason) {
       this.awayReasons.set(this.address, reason);
       this.tell({ kind, broker: this.address, reason });
     }
+    if (this.stopping) pause = Math.min(pause, pauseWithTasks);
     this.reconnectTimer = setTimeout(() => void this.connect(), pause);
   }
 
@@ -382,6 +392,12 @@ class Session {
       this.acknowledgementAt = Infinity;
       if (this.welcomed && !this.ended && !this.core.settled) this.stream?.send(sealMessage(messageWriter()));
     }
+    if (this.leaving && this.welcomed && !this.saidGoodbye) {
+      this.saidGoodbye = true;
+      const w = messageWriter();
+      encodeWorkRequest(w, { goodbye: true });
+      this.stream?.send(sealMessage(w));
+    }
     this.passOnMessages();
     if (this.begins > 0) {
       this.tell({ kind: 'begin', count: this.begins });
@@ -452,6 +468,7 @@ class Session {
     const { core } = this;
     core.drain();
     this.soon();
+    if (this.reconnectTimer !== undefined && this.sessionId !== '') void this.connect();
     if (!(await this.until(() => core.running === 0, this.options.drainGrace))) {
       this.cancelAll(core.runningTasks());
       await this.until(() => core.running === 0, afterCancel);
@@ -461,12 +478,9 @@ class Session {
     if (!(await this.until(() => core.settled, flushTime))) {
       this.tell({ kind: 'notice', text: 'the broker did not confirm the last outcomes; their tasks may run again' });
     }
-    if (this.welcomed) {
-      const w = messageWriter();
-      encodeWorkRequest(w, { goodbye: true });
-      this.stream?.send(sealMessage(w));
-      await this.until(() => this.stream === undefined, goodbyeTime);
-    }
+    this.leaving = true;
+    this.flush();
+    await this.until(() => this.sessionId === '' && this.stream === undefined, goodbyeTime);
     this.end(undefined);
   }
 
