@@ -1,8 +1,7 @@
 # The report handler: a library, for tests, and the plug-in that penstock-worker loads.
 penstock_library(penstock_report
-  SOURCES case_time.cc document_kind.cc html_text.cc junit_case.cc junit_reader.cc junit_suites.cc report_charts.cc
-          report_files.cc report_handler.cc report_html.cc report_model.cc report_request.cc text_decoder.cc
-          xml_cleaner.cc
+  SOURCES case_time.cc html_text.cc junit_case.cc junit_reader.cc junit_suites.cc report_charts.cc
+          report_files.cc report_handler.cc report_html.cc report_model.cc report_request.cc xml_cleaner.cc
   DEPENDS penstock_common absl::status absl::statusor absl::time
   PRIVATE_DEPENDS EXPAT::EXPAT fmt::fmt)
 target_include_directories(penstock_report PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

@@ -12,12 +12,10 @@
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
-#include "worker/examples/report/document_kind.h"
 #include "worker/examples/report/html_text.h"
 #include "worker/examples/report/junit_case.h"
 #include "worker/examples/report/junit_elements.h"
 #include "worker/examples/report/junit_suites.h"
-#include "worker/examples/report/text_decoder.h"
 #include "worker/examples/report/xml_cleaner.h"
 
 namespace penstock::report {
@@ -25,7 +23,6 @@ namespace {
 
 constexpr size_t kFeedBytesMax = 1 << 20;  // Expat counts a piece with int.
 constexpr uint64_t kPendingBytesMax = 2 * JunitReader::kTagBytesMax;
-constexpr size_t kBeginningBytes = 80;      // tell what a file is that is no XML
 constexpr size_t kFailedKeptMax = 100'000;  // by hash, for teardowns that fail afterwards
 
 }  // namespace
@@ -35,10 +32,13 @@ class JunitReader::Impl {
   Impl(const Options& options, ReportBuilder* builder)
       : options_(options),
         builder_(builder),
-        decoder_(options.encoding),
+        encoding_(options.encoding),
         suites_(options.name, options.suite_filter, builder),
-        parser_(XML_ParserCreate("UTF-8")) {
+        parser_(XML_ParserCreate(encoding_.empty() ? nullptr : encoding_.c_str())) {
     XML_SetUserData(parser_, this);
+    XML_SetXmlDeclHandler(parser_, [](void* self, const XML_Char*, const XML_Char* encoding, int) {
+      if (encoding != nullptr && Self(self)->encoding_.empty()) Self(self)->encoding_ = CutUtf8(encoding, 40);
+    });
     XML_SetElementHandler(
         parser_,
         [](void* self, const XML_Char* tag, const XML_Char** attributes) { Self(self)->Start(tag, attributes); },
@@ -54,15 +54,16 @@ class JunitReader::Impl {
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
 
-  absl::Status Feed(std::string_view piece) {
-    if (first_bytes_.size() < kBeginningBytes) first_bytes_ += piece.substr(0, kBeginningBytes - first_bytes_.size());
-    return Decode(piece, /*complete=*/false);
+  absl::Status Feed(std::string_view piece, bool complete) {
+    clean_.clear();
+    cleaner_.Feed(piece, complete, &clean_);
+    return Parse(clean_);
   }
 
   absl::Status Finish() {
-    RETURN_IF_ERROR(Decode("", /*complete=*/true));
-    if (XML_Parse(parser_, nullptr, 0, XML_TRUE) != XML_STATUS_OK) return EndError();
-    if (const std::string wrong = decoder_.Complaint(); !wrong.empty()) Warn(wrong);
+    RETURN_IF_ERROR(Feed("", /*complete=*/true));
+    if (fed_ == 0) return ErrorAt(1, 0, "the file is empty");
+    if (XML_Parse(parser_, nullptr, 0, XML_TRUE) != XML_STATUS_OK) return Error();
     WarnOfTimes();
     suites_.Finish();
     return absl::OkStatus();
@@ -72,17 +73,6 @@ class JunitReader::Impl {
 
  private:
   static Impl* Self(void* self) { return static_cast<Impl*>(self); }
-
-  absl::Status Decode(std::string_view piece, bool complete) {
-    decoded_.clear();
-    if (const absl::Status status = decoder_.Feed(piece, complete, &decoded_); !status.ok()) {
-      return ErrorAt(1, 0, ToStd(status.message()));
-    }
-    clean_.clear();
-    cleaner_.Feed(decoded_, complete, &clean_);
-    if (first_text_.size() < kBeginningBytes) first_text_ += clean_.substr(0, kBeginningBytes - first_text_.size());
-    return Parse(clean_);
-  }
 
   absl::Status Parse(std::string_view text) {
     while (!text.empty()) {
@@ -109,31 +99,31 @@ class JunitReader::Impl {
   }
   void Refuse(std::string_view why) { Stop(ErrorHere(why)); }
 
-  absl::Status Error() const {
-    if (!in_document_) {
-      // The parser would complain of the first character that is none of XML.
-      const std::string what = WhatElseBeginsWith(first_bytes_, first_text_);
-      if (!what.empty()) return ErrorAt(1, 0, what);
-    }
-    if (!stopped_.ok()) return stopped_;
-    const XML_Error code = XML_GetErrorCode(parser_);
-    if (code == XML_ERROR_JUNK_AFTER_DOC_ELEMENT || code == XML_ERROR_MISPLACED_XML_PI) {
-      return ErrorHere(
-          "unexpected content after the end of the document; pass concatenated documents as separate files");
-    }
-    const XML_LChar* const parser_says = XML_ErrorString(code);
-    return ErrorHere(parser_says != nullptr ? parser_says : "malformed XML");
-  }
+  absl::Status Error() const { return stopped_.ok() ? ErrorHere(Explain(XML_GetErrorCode(parser_))) : stopped_; }
 
-  // Of a document that ended while more was expected.
-  absl::Status EndError() const {
-    if (first_bytes_.empty()) return ErrorAt(1, 0, "the file is empty");
-    if (Trim(first_text_).empty() && !cleaner_.in_comment()) return ErrorAt(1, 0, "the file contains only whitespace");
-    if (!in_document_ && !WhatElseBeginsWith(first_bytes_, first_text_).empty()) return Error();
-    if (!stack_.empty() || !in_document_ || cleaner_.in_comment()) {
-      return ErrorHere("the file is truncated: it ends before its last element is closed");
+  std::string Explain(XML_Error code) const {
+    switch (code) {
+      case XML_ERROR_UNKNOWN_ENCODING:
+        return fmt::format("unsupported encoding '{}'; save the file as UTF-8, and declare that", encoding_);
+      case XML_ERROR_INCORRECT_ENCODING:
+        return fmt::format("the file declares the encoding '{}', but has another; correct the declaration", encoding_);
+      case XML_ERROR_SYNTAX:
+      case XML_ERROR_INVALID_TOKEN:  // also for a byte that the encoding does not have
+        return fmt::format("{}; expected XML in {}", XML_ErrorString(code),
+                           !encoding_.empty()    ? encoding_
+                           : cleaner_.is_utf16() ? "UTF-16"
+                                                 : "UTF-8");
+      case XML_ERROR_NO_ELEMENTS:
+      case XML_ERROR_UNCLOSED_TOKEN:
+      case XML_ERROR_UNCLOSED_CDATA_SECTION:
+      case XML_ERROR_PARTIAL_CHAR:
+        return "the file is truncated: it ends before its last element is closed";
+      case XML_ERROR_JUNK_AFTER_DOC_ELEMENT:
+      case XML_ERROR_MISPLACED_XML_PI:
+        return "unexpected content after the end of the document; pass concatenated documents as separate files";
+      default:
+        return XML_ErrorString(code);
     }
-    return Error();
   }
 
   // Expat counts columns from 0.
@@ -153,9 +143,10 @@ class JunitReader::Impl {
     if (!stopped_.ok()) return;  // Expat may still deliver what it has parsed.
     const Element element = ElementOf(tag);
     const Attributes attributes(list);
-    in_document_ = true;
-    if (stack_.empty() && element != Element::kSuites && element != Element::kSuite)
-      return Refuse(WhatElseHasRoot(tag));
+    if (stack_.empty() && element != Element::kSuites && element != Element::kSuite) {
+      return Refuse(fmt::format(
+          "this is not JUnit XML: the root element is <{}> instead of <testsuites> or <testsuite>", CutUtf8(tag, 100)));
+    }
     if (stack_.size() == static_cast<size_t>(kDepthMax)) {
       return Refuse(fmt::format("elements are nested deeper than {}", kDepthMax));
     }
@@ -269,14 +260,10 @@ class JunitReader::Impl {
 
   const Options options_;
   ReportBuilder* const builder_;
-  TextDecoder decoder_;
   XmlCleaner cleaner_;
-  std::string decoded_;      // of the piece at hand
-  std::string clean_;        // the same without what XML forbids
-  std::string first_bytes_;  // of the document
-  std::string first_text_;   // the same, clean
+  std::string clean_;     // the piece at hand, without what XML forbids
+  std::string encoding_;  // given or declared
 
-  bool in_document_ = false;    // The root element has begun.
   std::vector<Element> stack_;  // the open elements
   absl::Status stopped_;        // why, if we did it
   uint64_t fed_ = 0;
@@ -301,7 +288,7 @@ class JunitReader::Impl {
 JunitReader::JunitReader(const Options& options, ReportBuilder* builder)
     : impl_(std::make_unique<Impl>(options, builder)) {}
 JunitReader::~JunitReader() = default;
-absl::Status JunitReader::Feed(std::string_view piece) { return impl_->Feed(piece); }
+absl::Status JunitReader::Feed(std::string_view piece) { return impl_->Feed(piece, /*complete=*/false); }
 absl::Status JunitReader::Finish() { return impl_->Finish(); }
 DecimalMark JunitReader::decimal_mark() const { return impl_->decimal_mark(); }
 

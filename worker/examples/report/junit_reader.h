@@ -9,8 +9,8 @@
 //   testcase  = (failure | error | skipped | flakyFailure | system-out | system-err | ...)*
 //               @name @classname @time @status @result @file @line
 //
-// Elements and attributes that are not named here are passed over. Bytes become text in text_decoder.h, and text XML in
-// xml_cleaner.h. What the tools mean by it stands in junit_case.h, junit_suites.h and case_time.h. And:
+// Elements and attributes that are not named here are passed over. Expat decodes the bytes, after xml_cleaner.h has
+// removed what XML forbids. What the tools mean by it stands in junit_case.h, junit_suites.h and case_time.h. And:
 //   - pytest: a test that fails, and then in its teardown, too, is written twice; it is one test.
 
 #include <functional>

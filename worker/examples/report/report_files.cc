@@ -10,8 +10,8 @@
 #include <system_error>
 #include <utility>
 
+#include "common/utf8.h"
 #include "fmt/format.h"
-#include "worker/examples/report/text_decoder.h"
 
 namespace penstock::report {
 namespace {
@@ -20,11 +20,18 @@ namespace {
 constexpr int kPassing[] = {EIO,    ENOSPC, EDQUOT, EMFILE, ENFILE,    ENOMEM, ENOBUFS,
                             EAGAIN, EBUSY,  EINTR,  ESTALE, ETIMEDOUT, EROFS};
 
+// Messages must be UTF-8, and paths need not be.
+std::string ShowPath(std::string_view path) {
+  std::string text(path);
+  CleanUtf8(&text);
+  return text;
+}
+
 }  // namespace
 
 absl::Status FileError(std::string_view doing, std::string_view path, int error_number) {
   const std::string message =
-      fmt::format("{} {}: {}", doing, ToUtf8(path), std::generic_category().message(error_number));
+      fmt::format("{} {}: {}", doing, ShowPath(path), std::generic_category().message(error_number));
   const bool passing = std::find(std::begin(kPassing), std::end(kPassing), error_number) != std::end(kPassing);
   return passing ? absl::UnavailableError(message) : absl::FailedPreconditionError(message);
 }
@@ -40,7 +47,7 @@ absl::StatusOr<InputFile> InputFile::Open(const std::string& path) {
   struct stat state = {};
   if (::fstat(file.number(), &state) != 0) return FileError("reading", path, errno);
   if (!S_ISREG(state.st_mode)) {
-    return absl::FailedPreconditionError(fmt::format("opening {}: it is not a regular file", ToUtf8(path)));
+    return absl::FailedPreconditionError(fmt::format("opening {}: it is not a regular file", ShowPath(path)));
   }
   return InputFile(path, std::move(file), static_cast<uint64_t>(state.st_size));
 }

@@ -86,8 +86,12 @@ void XmlCleaner::Feed(std::string_view piece, bool complete, std::string* clean)
     if (section_ == Section::kBeginning) {
       const size_t blanks = std::min(rest.find_first_not_of(" \t\r\n"), rest.size());
       lines_left_out_ += CountLines(rest.substr(0, blanks));
-      if (blanks < rest.size()) section_ = Section::kMarkup;
+      if (blanks < rest.size())
+        section_ = rest[blanks] == '\xFE' || rest[blanks] == '\xFF' ? Section::kUtf16 : Section::kMarkup;
       at += blanks;
+    } else if (is_utf16()) {
+      *clean += rest;
+      at += rest.size();
     } else if (section_ == Section::kComment) {
       const size_t close = rest.find("-->");
       // The end may be cut, too.

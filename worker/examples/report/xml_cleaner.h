@@ -8,6 +8,8 @@
 //   - Any other forbidden character is shown by its number: [U+0007].
 //   - Both hold for the character itself and for a reference to it: &#27; &#x1B;.
 //   - Comments are left out, and blanks in front of the XML declaration. Lines keep their numbers.
+//
+// This needs an encoding that extends ASCII, so a document with the byte order mark of UTF-16 stays as it is.
 
 #include <cstdint>
 #include <string>
@@ -15,7 +17,7 @@
 
 namespace penstock::report {
 
-// One document in UTF-8, fed in pieces that are cut anywhere. Keeps a few bytes between them. Used by one thread.
+// One document, fed in pieces that are cut anywhere. Keeps a few bytes between them. Used by one thread.
 class XmlCleaner {
  public:
   // Adds the next piece to `clean`; `complete`: it is the last.
@@ -23,11 +25,10 @@ class XmlCleaner {
 
   // Lines at the beginning that were left out.
   uint64_t lines_left_out() const { return lines_left_out_; }
-  // The document ends in a comment.
-  bool in_comment() const { return section_ == Section::kComment; }
+  bool is_utf16() const { return section_ == Section::kUtf16; }
 
  private:
-  enum class Section { kBeginning, kMarkup, kCdata, kComment };
+  enum class Section { kBeginning, kMarkup, kCdata, kComment, kUtf16 };
 
   // Each cleans what `rest` begins with and returns how many bytes that was.
   size_t CleanBracket(std::string_view rest, std::string* clean);

@@ -188,12 +188,5 @@ TEST(JunitDialectsTest, FailureThatNoTestHasIsAWarning) {
   }
 }
 
-TEST(JunitDialectsTest, ForeignBytesAreAWarning) {
-  EXPECT_THAT(Read("<testsuite name='Gr\xF6\xDF"
-                   "e'><testcase name='a'/></testsuite>"),
-              HasSubstr("suite Größe: 1 tests, 1 passed, 0 failed, 0 errors, 0 skipped, 0.000 s\n"
-                        "warning: a.xml: 2 bytes are not valid UTF-8 and read as windows-1252.\n"));
-}
-
 }  // namespace
 }  // namespace penstock::report

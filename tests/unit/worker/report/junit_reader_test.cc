@@ -45,6 +45,41 @@ TEST(JunitReaderTest, Latin1BecomesUtf8) {
   EXPECT_EQ(report.slowest[2].name, "rundet kaufm\u00e4nnisch");
 }
 
+std::string Utf16(std::u16string_view text, bool big_endian) {
+  std::string bytes;
+  for (const char16_t unit : text) {
+    bytes += static_cast<char>(big_endian ? unit / 256 : unit % 256);
+    bytes += static_cast<char>(big_endian ? unit % 256 : unit / 256);
+  }
+  return bytes;
+}
+
+std::string Declaring(const std::string& encoding) { return "<?xml version='1.0' encoding='" + encoding + "'?>"; }
+
+TEST(JunitReaderTest, AByteOrderMarkSelectsTheEncoding) {
+  const std::u16string_view wide = u"\uFEFF<testsuite name='Тест'><testcase name='a'/></testsuite>";
+  for (const std::string& bytes : {Utf16(wide, false), Utf16(wide, true),
+                                   std::string("\uFEFF<testsuite name='Тест'><testcase name='a'/></testsuite>")}) {
+    for (const size_t piece : {1, 1'000}) {
+      ReportBuilder builder{ReportLimits()};
+      ASSERT_EQ(ReadInto(&builder, "a.xml", bytes, piece), absl::OkStatus());
+      EXPECT_THAT(Print(builder.Build()), HasSubstr("suite Тест: 1 tests, 1 passed"));
+    }
+  }
+}
+
+TEST(JunitReaderTest, UnreadableBytesAreAnErrorThatNamesTheEncoding) {
+  const std::string latin1 = "<testsuite name='Gr\xF6\xDF'/>";
+  EXPECT_EQ(Broken(latin1), "a.xml:1:20: not well-formed (invalid token); expected XML in UTF-8");
+  EXPECT_THAT(Broken(Declaring("US-ASCII") + latin1), EndsWith("expected XML in US-ASCII"));
+  EXPECT_THAT(Broken(Declaring("windows-1252") + latin1), HasSubstr("unsupported encoding 'windows-1252'"));
+  EXPECT_THAT(Broken(Declaring("UTF-16") + "<testsuite/>"),
+              HasSubstr("declares the encoding 'UTF-16', but has another"));
+  EXPECT_THAT(Broken(Utf16(u"\uFEFF<?xml version='1.0' encoding='UTF-8'?><testsuite/>", false)),
+              HasSubstr("declares the encoding 'UTF-8', but has another"));
+  EXPECT_THAT(Broken(Utf16(u"\uFEFF<testsuite name='\xDC00'/>", false)), EndsWith("expected XML in UTF-16"));
+}
+
 TEST(JunitReaderTest, FilterTakesASuiteWithAllInIt) {
   EXPECT_THAT(ReadSample("nested.xml", "Steuer"), StartsWith("2 tests, 2 passed"));
   EXPECT_THAT(ReadSample("nested.xml", "Rechnung / Steuer"), StartsWith("1 tests, 1 passed"));
@@ -67,20 +102,19 @@ TEST(JunitReaderTest, PiecesMayBeCutAnywhere) {
 
 TEST(JunitReaderTest, BrokenXmlIsToldWithThePosition) {
   EXPECT_EQ(Broken("<testsuites>\n  <testsuite>\n  </testcase>\n"), "a.xml:3:5: mismatched tag");
-  EXPECT_EQ(Broken("tests: 4\n"), "a.xml:1:1: this is not XML: it begins with 'tests: 4'");
+  EXPECT_EQ(Broken("tests: 4\n"), "a.xml:1:1: syntax error; expected XML in UTF-8");
   EXPECT_EQ(
       Broken("<testsuites/>\n<testsuites/>"),
       "a.xml:2:1: unexpected content after the end of the document; pass concatenated documents as separate files");
   EXPECT_EQ(Broken("<testsuites a='1' a='2'/>"), "a.xml:1:19: duplicate attribute");
-  EXPECT_EQ(Broken("<testsuite>a & b</testsuite>"), "a.xml:1:15: not well-formed (invalid token)");
+  EXPECT_EQ(Broken("<testsuite>a & b</testsuite>"),
+            "a.xml:1:15: not well-formed (invalid token); expected XML in UTF-8");
   EXPECT_EQ(Broken("\n\n<testsuite>&bomb;</testsuite>"), "a.xml:3:12: undefined entity");
-  EXPECT_EQ(Broken("<?xml version='1.0' encoding='klingon'?><testsuite/>"),
-            "a.xml:1:1: unsupported encoding 'klingon'; save the file as UTF-8");
 }
 
 TEST(JunitReaderTest, EmptyAndCutOffFilesAreNamed) {
   EXPECT_EQ(Broken(""), "a.xml:1:1: the file is empty");
-  EXPECT_EQ(Broken(" \n\n"), "a.xml:3:1: the file contains only whitespace");
+  EXPECT_EQ(Broken(" \n\n"), "a.xml:3:1: the file is empty");
   EXPECT_EQ(Broken("<testsuites>\n"), "a.xml:2:1: the file is truncated: it ends before its last element is closed");
   for (const char* text :
        {"<?xml version='1.0'?>", "<?xml vers", "<testsuites>\n <testsuite name=\"a\"", "<testsuite><testcase name='a'>",
@@ -88,19 +122,6 @@ TEST(JunitReaderTest, EmptyAndCutOffFilesAreNamed) {
         "<testsuit", "<testsuite></testsui"}) {
     EXPECT_THAT(Broken(text), EndsWith("it ends before its last element is closed")) << text;
   }
-}
-
-TEST(JunitReaderTest, OtherFilesAreCalledByTheirName) {
-  EXPECT_EQ(Broken("{\"tests\": 4}"), "a.xml:1:1: this is JSON, not JUnit XML");
-  EXPECT_EQ(Broken("[\n  {}\n]"), "a.xml:1:1: this is JSON, not JUnit XML");
-  EXPECT_EQ(Broken("TAP version 13\n1..4\n"), "a.xml:1:1: this is TAP, the output of a test program, not JUnit XML");
-  EXPECT_EQ(Broken("1..2\nok 1 - a\n"), "a.xml:1:1: this is TAP, the output of a test program, not JUnit XML");
-  EXPECT_EQ(Broken("<!DOCTYPE html>\n<html><body><br></body></html>"),
-            "a.xml:1:1: this is an HTML page, not JUnit XML");
-  EXPECT_EQ(Broken("\x1F\x8B\x08\x04"), "a.xml:1:1: this file is compressed with gzip; decompress it first");
-  EXPECT_EQ(Broken("\n> npm test\n\n<testsuite/>"), "a.xml:2:1: this is not XML: it begins with '> npm test'");
-  EXPECT_EQ(Broken("<assemblies><assembly/></assemblies>"),
-            "a.xml:1:1: this is xUnit.net output, not JUnit XML; generate JUnit XML with -junit FILE");
 }
 
 TEST(JunitReaderTest, OtherXmlIsRefused) {

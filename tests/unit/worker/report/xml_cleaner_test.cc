@@ -4,9 +4,6 @@
 
 #include <string>
 
-#include "common/text.h"
-#include "worker/examples/report/text_decoder.h"
-
 namespace penstock::report {
 namespace {
 
@@ -70,95 +67,6 @@ TEST(XmlCleanerTest, BlanksInFrontAreLeftOutAndTheirLinesCounted) {
   cleaner.Feed("\t<?xml version='1.0'?>\n", /*complete=*/false, &clean);
   EXPECT_EQ(clean, "<?xml version='1.0'?>\n");
   EXPECT_EQ(cleaner.lines_left_out(), 2u);
-}
-
-// Decodes whole and byte by byte.
-std::string Decode(const std::string& bytes, std::string* complaint = nullptr, const std::string& encoding = "") {
-  std::string whole, pieces;
-  TextDecoder decoder(encoding), again(encoding);
-  const absl::Status status = decoder.Feed(bytes, /*complete=*/true, &whole);
-  absl::Status again_status;
-  for (const char byte : bytes) {
-    if (again_status.ok()) again_status = again.Feed({&byte, 1}, /*complete=*/false, &pieces);
-  }
-  if (again_status.ok()) again_status = again.Feed("", /*complete=*/true, &pieces);
-  EXPECT_EQ(status, again_status);
-  if (!status.ok()) return std::string(ToStd(status.message()));
-  EXPECT_EQ(whole, pieces);
-  EXPECT_EQ(decoder.Complaint(), again.Complaint());
-  if (complaint != nullptr) *complaint = decoder.Complaint();
-  return whole;
-}
-
-std::string Utf16(const std::string& ascii, bool big) {
-  std::string bytes;
-  for (const char c : ascii) bytes += big ? std::string("\0", 1) + c : c + std::string("\0", 1);
-  return bytes;
-}
-
-TEST(TextDecoderTest, MarksTellTheEncodingWhateverIsDeclared) {
-  const std::string xml = "<?xml version='1.0' encoding='UTF-8'?><a/>";
-  EXPECT_EQ(Decode("\xEF\xBB\xBF" + xml), xml);
-  EXPECT_EQ(Decode("\xFF\xFE" + Utf16(xml, false)), xml);
-  EXPECT_EQ(Decode("\xFE\xFF" + Utf16(xml, true)), xml);
-  EXPECT_EQ(Decode(Utf16(xml, false)), xml);
-  EXPECT_EQ(Decode(Utf16(xml, true)), xml);
-  EXPECT_EQ(Decode("\xEF\xBB\xBF<a/>", nullptr, "UTF-8"), "<a/>");
-}
-
-TEST(TextDecoderTest, DeclaredEncodingsAreRead) {
-  const auto read = [](const std::string& encoding, const std::string& bytes) {
-    const std::string text = Decode("<?xml version=\"1.0\" encoding=\"" + encoding + "\"?>" + bytes);
-    return text.substr(std::min(text.size(), text.find("?>") + 2));
-  };
-  EXPECT_EQ(read("windows-1252",
-                 "Gr\xF6\xDF"
-                 "e \x80"),
-            "Größe €");
-  EXPECT_EQ(read("ISO-8859-1",
-                 "Gr\xF6\xDF"
-                 "e \x80"),
-            "Größe €");
-  EXPECT_EQ(read("latin1", "\xE9"), "é");
-  EXPECT_EQ(read("ISO-8859-2", "\xB1"), "ą");
-  EXPECT_EQ(read("windows-1251", "\xD2\xE5\xF1\xF2"), "Тест");
-  EXPECT_EQ(read("Shift_JIS", "\x83\x65"), "テ");
-  EXPECT_EQ(read("utf8", "Größe"), "Größe");
-  EXPECT_EQ(read("cp65001", "Größe"), "Größe");
-  EXPECT_EQ(read("ANSI_X3.4-1968", "Gr\xF6\xDF"), "Größ");
-  for (const char* wide : {"UTF-16", "UTF-16LE", "utf-16be", "UTF-32LE", "UCS-2", "ISO-10646-UCS-2"}) {
-    EXPECT_EQ(read(wide, "Größe"), "Größe") << "it cannot be " << wide << ", as the declaration is read";
-  }
-}
-
-TEST(TextDecoderTest, UnknownEncodingsAreRefusedByName) {
-  EXPECT_EQ(Decode("<?xml version='1.0' encoding='klingon'?><a/>"),
-            "unsupported encoding 'klingon'; save the file as UTF-8");
-  EXPECT_EQ(Decode("<?xml version='1.0' encoding='ISO-2022-JP'?><a/>"),
-            "unsupported encoding 'ISO-2022-JP'; save the file as UTF-8");
-}
-
-TEST(TextDecoderTest, ForeignBytesAreReadAsWindows1252AndTold) {
-  std::string complaint;
-  EXPECT_EQ(Decode("<a>Größe Gr\xF6\xDF"
-                   "e \x93x\x94</a>",
-                   &complaint),
-            "<a>Größe Größe “x”</a>");
-  EXPECT_EQ(complaint, "4 bytes are not valid UTF-8 and read as windows-1252");
-  EXPECT_EQ(Decode("<a>\xC3", &complaint), "<a>Ã");  // cut within a character
-  EXPECT_EQ(complaint, "1 byte is not valid UTF-8 and read as windows-1252");
-  EXPECT_EQ(Decode("<a>\xED\xA0\x80</a>", &complaint), "<a>\uFFFD</a>");  // half of a pair
-  EXPECT_EQ(complaint, "");
-  EXPECT_EQ(Decode("\xFF\xFE" + Utf16("<a>", false) + "x", &complaint), "<a>\uFFFD");  // half a character
-  EXPECT_EQ(complaint, "1 byte is not valid UTF-16LE and shown as \uFFFD");
-}
-
-TEST(TextDecoderTest, NamesOfFilesBecomeUtf8) {
-  EXPECT_EQ(ToUtf8("/srv/größe.xml"), "/srv/größe.xml");
-  EXPECT_EQ(ToUtf8("/srv/gr\xF6\xDF"
-                   "e.xml"),
-            "/srv/größe.xml");
-  EXPECT_EQ(ToUtf8("\xFF\xFE"), "ÿþ");
 }
 
 }  // namespace
