@@ -31,11 +31,16 @@ penstock_library(penstock_core
     send_budget/budget.cc
   UNIT
     recovery/audit.cc
+    recovery/audit_checks.cc
+    recovery/audit_places.cc
     recovery/deduplication_repair.cc
     recovery/feature_audit.cc
     recovery/feature_repair.cc
     recovery/key_index_audit.cc
     recovery/rebuild.cc
+    recovery/rebuild_losses.cc
+    recovery/rebuild_reading.cc
+    recovery/rebuild_tasks.cc
     cache/block_cache.cc
     state/checkpoint.cc
     state/clock_note.cc
