@@ -58,12 +58,8 @@ class MonitoredContext : public grpc::ClientContext {
   explicit MonitoredContext(AddressMonitor* monitor) : monitor_(monitor) {
     if (monitor_ != nullptr) monitor_->Add(this);
   }
-  ~MonitoredContext() { Detach(); }
-
-  // Lets the context outlive the monitor.
-  void Detach() {
+  ~MonitoredContext() {
     if (monitor_ != nullptr) monitor_->Remove(this);
-    monitor_ = nullptr;
   }
 
  private:
