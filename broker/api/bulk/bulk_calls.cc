@@ -62,6 +62,7 @@ absl::Status CheckOmittedQueue(const v1::BulkJobSpec& spec, const ApiLimits& lim
     return BadField(at, "is required, except in a deletion by tag");
   }
   if (spec.keep_selection()) return BadField(at, "is required with keep_selection");
+  if (!spec.filter().unique_key().empty()) return BadField(at, "is required with unique_key");
   if (limits.placement.divided()) return BadField(at, "is required, because a job cannot span partitions");
   return absl::OkStatus();
 }
@@ -87,19 +88,6 @@ BulkJobs::Done AnswerWith(Response* response, Call& call) {
 void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBulkJobResponse* response, Call& call) {
   absl::StatusOr<BulkOrder> order = ToOrder(request, api.context.limits, api.context.ReadingNow().now);
   if (!order.ok()) return call.End(order.status());
-  const v1::TaskFilter& filter = order->spec.filter();
-  if ((!filter.text().empty() || !filter.dead_letter_source().empty()) && !order->spec.dry_run() &&
-      !filter.queue().empty()) {
-    // An older broker that took over the job would ignore the field. It fails a job without a queue.
-    return call.End(
-        BadField(FieldPath(filter.text().empty() ? "spec.filter.dead_letter_source" : "spec.filter.text"),
-                 "is only allowed in a dry run; set keep_selection, and pass the job to StartSelectedBulkJob"));
-  }
-  if (!order->spec.filter().unique_key().empty()) {
-    return call.End(BadField(
-        FieldPath("spec.filter.unique_key"),
-        "requires StartSelectedBulkJob, because an older broker would ignore it here and act on the whole queue"));
-  }
   order->grant = GrantOf(call.pass());
   api.bulk_jobs.Start(*std::move(order), AnswerWith(response, call));
 }

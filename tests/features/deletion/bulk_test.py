@@ -66,11 +66,18 @@ class Bulk(DeletionCase):
         for key in (KEY, KEY, {"key": "bob"}):
             self.handler(uniqueKey=key).complete()
         spec = erasure(uniqueKey=KEY["key"])
-        self.assertIn("StartSelectedBulkJob", self.refused("invalid_argument", self.run_job, spec))
         job = self.run_job(spec, "StartSelectedBulkJob", requestId="r")
         self.assertEqual([job["changed"], self.matching()], ["2", 1])
         self.assertEqual(self.run_job(spec, "StartSelectedBulkJob", requestId="r"), job)
         self.assertIn("hash", self.refused("invalid_argument", self.run_job, job["spec"], "StartSelectedBulkJob"))
+
+    def test_a_job_needs_no_selection_for_a_unique_key_or_a_text(self) -> None:
+        for key in ("ann", "bob", "eve"):
+            self.handler(uniqueKey={"key": key}).complete()
+        everywhere = {"action": "delete", "filter": {"tag": "t", "uniqueKey": "ann"}}
+        self.assertIn("required with unique_key", self.refused("invalid_argument", self.run_job, everywhere))
+        self.assertEqual([self.run_job(erasure(uniqueKey="ann"))["changed"], self.matching()], ["1", 2])
+        self.assertEqual([self.run_job(erasure(text="bob"))["changed"], self.matching()], ["1", 1])
 
     def test_a_dead_letter_queue_warns(self) -> None:
         self.refused("not_found", self.run_job, erasure())
