@@ -235,12 +235,6 @@ void BrokerSession::OnDone(const grpc::Status& result) {
   const bool was_connected = std::exchange(welcomed_, false);
   writing_ = false;
   core_.OnDisconnected();
-  if (const std::optional<size_t> limit = MessageMaxIn(status); limit && was_connected) {
-    // An old broker reveals its limit only by ending the stream.
-    ReportLimits limits = core_.limits();
-    limits.message = std::min(limits.message, *limit);
-    core_.SetLimits(limits);
-  }
   if (absl::IsNotFound(status) && !session_id_.empty()) {
     // The session has ended: what we hold was given to others. A new one begins with the next Hello.
     session_id_.clear();

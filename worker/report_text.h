@@ -16,7 +16,7 @@ struct ReportLimits {
   size_t log_line = 4 << 10;     // more is cut
   size_t log = 64 << 10;         // all lines; later ones are dropped
   size_t checkpoint = 64 << 10;  // more is refused
-  size_t message = 1 << 30;      // a whole request; old brokers do not announce it
+  size_t message = 1 << 30;      // a whole request
 };
 
 // At most `size_max` bytes, the front; what is no UTF-8 becomes '?'.

@@ -49,13 +49,9 @@ absl::StatusOr<std::string> SendHealthReport(Client& client, const HealthReport&
   if (!google::protobuf::util::MessageToJsonString(request, &json).ok()) {
     return absl::InternalError("cannot encode the health report");
   }
-  const absl::StatusOr<std::string> reply = client.Call("SourceService.ReportSource", json);
-  if (absl::IsUnimplemented(reply.status())) {
-    return absl::UnimplementedError("the broker cannot monitor sources or identify their owners; upgrade it");
-  }
-  RETURN_IF_ERROR(reply.status());
+  ASSIGN_OR_RETURN(const std::string reply, client.Call("SourceService.ReportSource", json));
   v1::ReportSourceResponse response;
-  RETURN_IF_ERROR(api_json::ReadMessage(*reply, &response));
+  RETURN_IF_ERROR(api_json::ReadMessage(reply, &response));
   return response.owner();
 }
 
@@ -71,8 +67,6 @@ std::optional<size_t> CountRelays(Client& client, const std::string& name, const
   return std::nullopt;
 }
 
-bool CannotTrackSource(const absl::Status& status) {
-  return absl::IsUnimplemented(status) || LimitOf(status) == "limits.cursors";
-}
+bool CannotTrackSource(const absl::Status& status) { return LimitOf(status) == "limits.cursors"; }
 
 }  // namespace penstock::relay

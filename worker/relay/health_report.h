@@ -25,7 +25,7 @@ absl::StatusOr<std::string> SendHealthReport(Client& client, const HealthReport&
 // The number of relays that report a source. Absent if the broker cannot tell.
 std::optional<size_t> CountRelays(Client& client, const std::string& name, const std::string& queue);
 
-// Whether a report failed because the broker is too old or has too many sources. Neither stops the relay.
+// Whether a report failed because the broker has too many sources. That does not stop the relay.
 bool CannotTrackSource(const absl::Status& status);
 
 }  // namespace penstock::relay

@@ -62,7 +62,7 @@ class SourceContext {
 
   // 24 hexadecimal digits that identify the installation and this source. They are equal for all its relays, and stable
   // across restarts, failovers and restores. Only the first successful call contacts the broker. Empty if the broker
-  // cannot provide them, as before an upgrade: then neither check nor claim ownership.
+  // has too many sources to track this one: then neither check nor claim ownership.
   absl::StatusOr<std::string> Owner();
   // Identifies this process, as "host:pid:random".
   static const std::string& Instance();

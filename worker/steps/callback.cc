@@ -7,16 +7,6 @@
 namespace penstock::steps {
 namespace {
 
-Outcome OutcomeWithoutCallback(TaskContext& context, const absl::Status& status,
-                               const Callback::OnMisconfigured& on_misconfigured) {
-  if (absl::IsFailedPrecondition(status)) on_misconfigured(status);
-  if (!absl::IsUnimplemented(status)) return Outcome::Retry({"callback", std::string(status.message()), ""});
-  const std::string reason = "the broker does not support callbacks; snoozing for 30s until it is upgraded";
-  on_misconfigured(absl::UnimplementedError(reason));
-  context.Log(reason);
-  return Outcome::Snooze(absl::Seconds(30));
-}
-
 Outcome ReportedOutcome(const v1::CallbackOutcome& outcome) {
   if (outcome.has_complete()) return Outcome::Done(outcome.complete().data(), outcome.complete().content_type());
   const std::string& message = outcome.has_reject() ? outcome.reject() : outcome.retry();
@@ -50,7 +40,8 @@ std::optional<Outcome> Callback::FindOutcome(TaskContext& context) {
 Outcome Callback::Run(TaskContext& context, absl::Duration timeout, const Start& start,
                       const OnMisconfigured& on_misconfigured) {
   const absl::StatusOr<v1::OpenCallbackResponse> opened = Open(context, timeout);
-  if (!opened.ok()) return OutcomeWithoutCallback(context, opened.status(), on_misconfigured);
+  if (absl::IsFailedPrecondition(opened.status())) on_misconfigured(opened.status());
+  if (!opened.ok()) return Outcome::Retry({"callback", std::string(opened.status().message()), ""});
   if (opened->has_outcome()) return ReportedOutcome(opened->outcome());
   if (opened->timed_out()) {
     return Outcome::Retry({"callback timeout", "no callback arrived within " + absl::FormatDuration(timeout), ""});

@@ -19,7 +19,7 @@ class Callback {
  public:
   // Sends the task and the URL to the service. Returns std::nullopt if the service will call back.
   using Start = std::function<std::optional<Outcome>(const std::string& url)>;
-  // Receives the reason if the broker cannot accept callbacks, because it is too old or has no web port.
+  // Receives the reason if the broker cannot accept callbacks, because it has no web port.
   using OnMisconfigured = std::function<void(const absl::Status&)>;
 
   // Calls `start` and suspends the task. In the run after the callback or the timeout, returns the outcome instead.

@@ -112,8 +112,7 @@ class QueueSource {
 
       if (first) LogFor("relay").info("standing by while the queue has another consumer source={}", context_.name());
       const std::string foreign = fmt::format(
-          "another application or an older relay consumes RabbitMQ queue {}; stop it to let this fifo source start",
-          options_.queue);
+          "another application consumes RabbitMQ queue {}; stop it to let this fifo source start", options_.queue);
       context_.SetWarning(lock.ok() ? foreign : Warning());
       if (ElapsedNow() - locked_at > kHandoverMax) {
         context_.ReportError(ContestedError(foreign));
@@ -314,8 +313,7 @@ class QueueSource {
     }
     if (checks_with_extra_consumers_ > 1) {  // one check can coincide with a restart
       return fmt::format(
-          "another application or an older relay also consumes RabbitMQ queue {}; messages that another application "
-          "receives do not become tasks",
+          "another application also consumes RabbitMQ queue {}; messages that it receives do not become tasks",
           options_.queue);
     }
     absl::Status problem = rejects_problem_;

@@ -21,10 +21,7 @@ bool MayBeUuid(std::string_view uid) { return uid.size() == 32 || uid.size() == 
 
 absl::Status SendRejections(Client& client, const std::string& rows_json) {
   if (rows_json.empty()) return absl::OkStatus();
-  const absl::Status status =
-      client.Call("SourceService.RejectRows", fmt::format(R"({{"rows":[{}]}})", rows_json)).status();
-  // Nobody can wait for a uid on a broker without this method.
-  return absl::IsUnimplemented(status) ? absl::OkStatus() : status;
+  return client.Call("SourceService.RejectRows", fmt::format(R"({{"rows":[{}]}})", rows_json)).status();
 }
 
 }  // namespace
