@@ -1,10 +1,10 @@
 #ifndef PENSTOCK_BROKER_KUBERNETES_API_CLIENT_H_
 #define PENSTOCK_BROKER_KUBERNETES_API_CLIENT_H_
 
-#include <memory>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "common/http/curl_client.h"
 #include "nlohmann/json.hpp"
 
 namespace penstock::broker::kubernetes {
@@ -20,14 +20,13 @@ class ApiClient {
                                       const nlohmann::json& body = nullptr);
 
   // Succeeds if a GET without credentials does.
-  absl::Status Probe(const std::string& url);
+  static absl::Status Probe(const std::string& url);
 
  private:
   explicit ApiClient(std::string server);
-  absl::StatusOr<std::string> Perform(const std::string& url);
 
   std::string server_;
-  std::unique_ptr<void, void (*)(void*)> curl_;
+  CurlClient curl_;
 };
 
 // The value at a JSON pointer. The API omits fields that have their zero value.

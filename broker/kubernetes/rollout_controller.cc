@@ -105,11 +105,11 @@ class Controller {
     return absl::UnavailableError("the StatefulSet " + name + " has a new revision");
   }
 
-  bool Passes(const std::string& url) { return !url.empty() && api_.Probe(url).ok(); }
+  static bool Passes(const std::string& url) { return !url.empty() && ApiClient::Probe(url).ok(); }
 
   // A pod's status can be wrong either way. The pods of a failed node keep their Ready condition for almost a minute,
   // and a kubelet that restarts or is cut off makes running containers look stopped or unready.
-  absl::Status VerifyStates(const std::vector<Pod>& pods, const Pod& next) {
+  static absl::Status VerifyStates(const std::vector<Pod>& pods, const Pod& next) {
     if (!next.started && !next.ready) {
       if (!Passes(next.startup_url)) return absl::OkStatus();
       return absl::UnavailableError(next.name + " is running, although its kubelet does not report that");
@@ -118,7 +118,7 @@ class Controller {
     const bool is_serving = next.ready || Passes(next.readiness_url);
     for (const Pod& pod : pods) {
       if (&pod == &next || !(is_serving || pod.ready)) continue;
-      if (const absl::Status status = api_.Probe(pod.readiness_url); !status.ok()) {
+      if (const absl::Status status = ApiClient::Probe(pod.readiness_url); !status.ok()) {
         return absl::UnavailableError(pod.name + " fails its readiness probe: " + std::string(status.message()));
       }
     }

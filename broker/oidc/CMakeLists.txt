@@ -8,7 +8,7 @@ if(PENSTOCK_BUILD_PROGRAMS AND PENSTOCK_BUILD_OIDC)
   penstock_library(penstock_oidc_backend
     SOURCES COLD backend.cc cjose_key.cc curl_fetch.cc
     DEPENDS penstock_oidc
-    PRIVATE_DEPENDS OpenSSL::Crypto PkgConfig::PENSTOCK_CJOSE PkgConfig::PENSTOCK_CURL)
+    PRIVATE_DEPENDS penstock_http_client OpenSSL::Crypto PkgConfig::PENSTOCK_CJOSE)
 elseif(PENSTOCK_BUILD_PROGRAMS)
   penstock_library(penstock_oidc_backend SOURCES COLD no_backend.cc DEPENDS penstock_oidc)
 endif()

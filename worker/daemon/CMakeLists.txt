@@ -6,7 +6,7 @@ penstock_library(penstock_worker_daemon
   UNIT
     push/address.cc push/aws_signature.cc push/body.cc push/credentials.cc push/excerpt.cc push/handler.cc push/headers.cc
     push/http_client.cc push/options.cc push/request.cc push/response.cc push/signature.cc push/url.cc
-  DEPENDS penstock_api_json penstock_config penstock_worker PkgConfig::PENSTOCK_CURL ${CMAKE_DL_LIBS}
+  DEPENDS penstock_api_json penstock_config penstock_http_client penstock_worker ${CMAKE_DL_LIBS}
   PRIVATE_DEPENDS penstock_crypto PkgConfig::PENSTOCK_RE2 ZLIB::ZLIB)
 penstock_program(penstock-worker
   SOURCES main.cc

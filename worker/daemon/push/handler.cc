@@ -119,7 +119,6 @@ class Pusher {
 }  // namespace
 
 absl::StatusOr<RawHandler> MakeHandler(Options options) {
-  RETURN_IF_ERROR(HttpClient::InitializeLibrary());
   // Reports at startup if libcurl lacks a feature.
   RETURN_IF_ERROR(HttpClient::Create(options).status());
   return RawHandler([pusher = std::make_shared<Pusher>(std::move(options))](

@@ -1,8 +1,6 @@
 #ifndef PENSTOCK_WORKER_DAEMON_PUSH_HTTP_CLIENT_H_
 #define PENSTOCK_WORKER_DAEMON_PUSH_HTTP_CLIENT_H_
 
-#include <curl/curl.h>
-
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -12,6 +10,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/http/curl_client.h"
 #include "worker/daemon/push/credentials.h"
 #include "worker/daemon/push/options.h"
 
@@ -41,8 +40,6 @@ struct Response {
 // serves a single handler, whose options outlive it.
 class HttpClient {
  public:
-  // Call it before Create. It may be called repeatedly.
-  static absl::Status InitializeLibrary();
   static absl::StatusOr<std::unique_ptr<HttpClient>> Create(const Options& options);
 
   HttpClient(const HttpClient&) = delete;
@@ -60,9 +57,6 @@ class HttpClient {
   struct Transfer {
     size_t header_bytes = 0;
     bool headers_complete = false;
-    std::string body;
-    size_t body_bytes_max = 0;
-    bool too_large = false;
     bool dialed = false;
     std::string denied_address;
   };
@@ -72,15 +66,10 @@ class HttpClient {
     uint64_t version = 0;
   };
 
-  explicit HttpClient(const Options& options) : options_(options) {}
+  explicit HttpClient(const Options& options);
 
-  template <class Value>
-  absl::Status Set(CURLoption option, Value value);
-  absl::Status Configure();
-  absl::Status ConfigureTls();
-  absl::Status SetTlsFile(CURLoption option, const std::string& path);
-  absl::Status Prepare(const Request& request);
-  absl::Status Perform(const std::stop_token& stop);
+  void ConfigureTls();
+  void SetTlsFile(CURLoption option, const std::string& path);
   absl::Status ToStatus(CURLcode code) const;
   std::string ResponseHeader(const char* name) const;
   std::string ContentEncoding() const;
@@ -88,16 +77,12 @@ class HttpClient {
   absl::Status CheckComplete(const Response& response) const;
   static curl_socket_t OpenSocket(void* client, curlsocktype purpose, curl_sockaddr* address);
   static size_t CountHeader(char* data, size_t size, size_t count, void* client);
-  static size_t Receive(char* data, size_t size, size_t count, void* client);
 
   const Options& options_;
   std::vector<TlsFile> tls_files_;
   Transfer transfer_;
   char error_[CURL_ERROR_SIZE] = {};
-  std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers_{nullptr, curl_slist_free_all};
-  // Unlike curl_easy_perform, a multi handle can be woken when the task is cancelled.
-  const std::unique_ptr<CURLM, CURLMcode (*)(CURLM*)> multi_{curl_multi_init(), curl_multi_cleanup};
-  const std::unique_ptr<CURL, void (*)(CURL*)> easy_{curl_easy_init(), curl_easy_cleanup};
+  CurlClient curl_;
 };
 
 }  // namespace penstock::push
