@@ -26,7 +26,6 @@ inline void PutBigEndian(std::string* out, uint64_t value, int bytes) {
   WriteBigEndian(buffer, value, bytes);
   out->append(buffer, static_cast<size_t>(bytes));
 }
-inline void PutBig16(std::string* out, uint16_t value) { PutBigEndian(out, value, 2); }
 inline void PutBig32(std::string* out, uint32_t value) { PutBigEndian(out, value, 4); }
 inline void PutBig64(std::string* out, uint64_t value) { PutBigEndian(out, value, 8); }
 
@@ -73,7 +72,6 @@ class Decoder {
   std::string_view rest() const { return input_; }
 
   uint8_t Byte() { return static_cast<uint8_t>(BigEndian(1)); }
-  uint16_t Big16() { return static_cast<uint16_t>(BigEndian(2)); }
   uint32_t Big32() { return static_cast<uint32_t>(BigEndian(4)); }
   uint64_t Big64() { return BigEndian(8); }
   uint64_t BigEndian(int bytes) {

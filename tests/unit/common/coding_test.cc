@@ -27,7 +27,6 @@ TEST(CodingTest, BigEndianSortsLikeTheNumbers) {
 
 TEST(CodingTest, EveryKindComesBackInOrder) {
   std::string text;
-  PutBig16(&text, 0xabcd);
   PutBig32(&text, 0x12345678);
   PutVarint(&text, 300);
   PutSigned(&text, -5);
@@ -35,7 +34,6 @@ TEST(CodingTest, EveryKindComesBackInOrder) {
   PutBytes(&text, "");
   text += "rest";
   Decoder decoder(text);
-  EXPECT_EQ(decoder.Big16(), 0xabcd);
   EXPECT_EQ(decoder.Big32(), 0x12345678u);
   EXPECT_EQ(decoder.Varint(), 300u);
   EXPECT_EQ(decoder.Signed(), -5);
