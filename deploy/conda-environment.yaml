@@ -16,6 +16,7 @@ dependencies:
   - jemalloc
   - libcurl
   - libmicrohttpd
+  - libutf8proc
   - nlohmann_json
   - prometheus-cpp
   - re2

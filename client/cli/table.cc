@@ -1,5 +1,7 @@
 #include "client/cli/table.h"
 
+#include <utf8proc.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <set>
@@ -63,7 +65,12 @@ std::string_view TakeCharacter(std::string_view* text) {
   return character;
 }
 
-int WidthOfOne(std::string_view character) { return character[0] == '\x1b' ? 0 : WidthOfCharacter(character); }
+// An escape sequence takes no column, and an invalid byte takes one.
+int WidthOfOne(std::string_view character) {
+  utf8proc_int32_t code = 0;
+  const auto* const bytes = reinterpret_cast<const utf8proc_uint8_t*>(character.data());
+  return utf8proc_iterate(bytes, std::ssize(character), &code) > 0 ? utf8proc_charwidth(code) : 1;
+}
 
 // The longest front of `text` that takes at most `columns`.
 std::string_view Front(std::string_view text, int columns) {

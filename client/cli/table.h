@@ -25,9 +25,6 @@ std::string Printable(std::string_view text, bool lines = false);
 // Valid UTF-8 without control characters other than line breaks and tabs.
 bool IsText(std::string_view bytes);
 
-// Columns of a terminal that a character of UTF-8 takes: 2 for those of East Asia and emoji, 0 for accents and the like
-// that go with the one before, otherwise 1. What wcwidth(3) says, without a locale.
-int WidthOfCharacter(std::string_view character);
 // Columns that `text` takes. Escape sequences of colours take none, and are never cut.
 int WidthOf(std::string_view text);
 // The first `columns` columns of printable `text`; what is cut off leaves an ellipsis.

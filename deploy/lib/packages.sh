@@ -17,6 +17,7 @@ build_packages=(
   libjemalloc-dev                                                 # the programs' memory
   libexpat1-dev                                                   # JUnit XML
   libre2-dev                                                      # stack traces
+  libutf8proc-dev                                                 # column widths of the CLI's tables
   libsqlite3-dev                                                  # an example: a store that refuses stale workers
   tzdata                                                          # time zones of schedules, when it runs
   libgtest-dev libgmock-dev python3 valgrind                      # tests

@@ -66,6 +66,7 @@ LICENSES = {
     "spdlog": "MIT",
     "sqlite3": "blessing",
     "tzdata": "LicenseRef-public-domain",
+    "utf8proc": "MIT AND Unicode-DFS-2015",
     "xxhash": "BSD-2-Clause",
     "yaml-cpp": "MIT",
     "zlib": "Zlib",
