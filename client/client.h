@@ -238,7 +238,7 @@ class Client {
   // idempotent is never retried when its outcome is unknown. Unimplemented: this client has no broker, as FakeClient.
   virtual absl::StatusOr<std::string> Call(const std::string& method, const std::string& request_json);
 
-  // Workflows; see client/workflow.h. Unimplemented: the broker is too old, or this client has none, as FakeClient.
+  // Workflows; see client/workflow.h. Unimplemented: this client has none, as FakeClient.
   //
   // Sends a signal, and returns the task that received it. The broker buffers it until a step waits for it. Retries are
   // idempotent, also across calls with the same `request_id`. NotFound. FailedPrecondition: the task is finished, or
@@ -275,15 +275,14 @@ class Client {
   // Enqueues the task and waits for its result, which may come from the cache. Within stale_if_error, returns the
   // previous result after a failed attempt or at the timeout. Errors are those of Enqueue and Wait.
   virtual absl::StatusOr<FetchResult> Fetch(NewTask task, absl::Duration timeout);
-  // These return whether the key had a result or an unfinished task. Unimplemented: the broker is too old, or this
-  // client has none.
+  // These return whether the key had a result or an unfinished task. Unimplemented: this client has no cache.
   virtual absl::StatusOr<bool> InvalidateCache(const std::string& queue, const std::string& key);
   // Invalidates the key that this task would use.
   virtual absl::StatusOr<bool> InvalidateCacheFor(const NewTask& task);
   // Invalidates all keys of the queue.
   virtual absl::Status ClearCache(const std::string& queue);
 
-  // Source cursors; see client/cursors.h. Unimplemented: the broker is too old, or this client has none, as FakeClient.
+  // Source cursors; see client/cursors.h. Unimplemented: this client has none, as FakeClient.
   //
   // Returns version 0 and an empty value if the cursor does not exist.
   virtual absl::StatusOr<SourceCursor> GetCursor(const std::string& queue, const std::string& name);
@@ -294,7 +293,7 @@ class Client {
   // task as in "tasks[3].type". A call that failed may have taken effect, even with Aborted, so read the cursor again.
   virtual absl::StatusOr<AdvancedCursor> AdvanceCursor(const SourceCursor& cursor, std::vector<NewTask> tasks);
 
-  // Lookup by unique key. Unimplemented: the broker is too old, or this client does not support it.
+  // Lookup by unique key. Unimplemented: this client does not support it.
   //
   // Returns the newest retained task with the key. Use the id with any other call.
   // NotFound. FailedPrecondition: tasks of several types or groups have the key.
@@ -325,7 +324,7 @@ class Client {
   // signals of that name, and does not shorten their values.
   virtual absl::StatusOr<WorkflowInfo> GetWorkflowWithValues(TaskId id, const std::string& step = "");
 
-  // Output streams. Unimplemented: the broker is too old, or this client has none, as FakeClient.
+  // Output streams. Unimplemented: this client has none, as FakeClient.
   //
   // Calls `visit` on this thread with each stored or new entry, once and in order, and finally with the finished task.
   // Reconnects by itself. An error from `visit` ends the call and is returned. NotFound. OutOfRange: `after` is beyond

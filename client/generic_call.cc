@@ -4,9 +4,7 @@
 
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
-#include "client/grpc_workflows.h"
 #include "common/json/reader.h"
-#include "common/json/syntax.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -61,37 +59,15 @@ std::unique_ptr<google::protobuf::Message> NewMessage(const google::protobuf::De
       google::protobuf::MessageFactory::generated_factory()->GetPrototype(type)->New());
 }
 
-absl::Status ParseJsonRequest(const std::string& json, google::protobuf::Message* request) {
-  const absl::Status status = api_json::ReadMessage(json, request);
-  if (status.ok()) return status;
-  // Generic calls also accept Protobuf's extensions of the JSON syntax, such as unquoted names.
-  if (api_json::Trim(json).starts_with('{') && google::protobuf::util::JsonStringToMessage(json, request).ok()) {
-    return absl::OkStatus();
-  }
-  return InvalidField("request", ToStd(status.message()));
-}
-
-// An older broker would ignore these filters, and apply the job to more tasks.
-absl::Status CheckBulkFilter(GrpcCalls& calls, const google::protobuf::Message& request) {
-  const auto* start = dynamic_cast<const v1::StartBulkJobRequest*>(&request);
-  if (start == nullptr) return absl::OkStatus();
-  const v1::TaskFilter& filter = start->spec().filter();
-  if (!filter.unique_key().empty()) return InvalidField("spec.filter.unique_key", "requires StartSelectedBulkJob");
-  if (!filter.dead_letter_source().empty() && !start->spec().dry_run()) {
-    return InvalidField("spec.filter.dead_letter_source", "requires a dry run, followed by StartSelectedBulkJob");
-  }
-  return grpc_workflows::CheckFilterSupport(
-      calls, {.queue = filter.queue(), .workflows = filter.workflows() || !filter.parent().empty()});
-}
-
 }  // namespace
 
 absl::StatusOr<std::string> GenericCall(GrpcCalls& calls, const std::string& method_name,
                                         const std::string& request_json) {
   ASSIGN_OR_RETURN(const google::protobuf::MethodDescriptor* method, FindUnaryMethod(method_name));
   const auto request = NewMessage(method->input_type());
-  RETURN_IF_ERROR(ParseJsonRequest(request_json, request.get()));
-  RETURN_IF_ERROR(CheckBulkFilter(calls, *request));
+  if (const absl::Status status = api_json::ReadMessage(request_json, request.get()); !status.ok()) {
+    return InvalidField("request", ToStd(status.message()));
+  }
 
   const auto response = NewMessage(method->output_type());
   const std::string path = fmt::format("/{}/{}", method->service()->full_name(), method->name());

@@ -3,8 +3,6 @@
 #include "client/bulk_guard.h"
 #include "client/grpc_calls.h"
 #include "client/grpc_deletion.h"
-#include "client/grpc_workflows.h"
-#include "client/lookup/keys.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/random.h"
@@ -76,7 +74,6 @@ class GrpcBulk final : public BulkClient {
 
   absl::StatusOr<BulkJobInfo> Start(BulkJobSpec spec, const std::string& request_id) override {
     RETURN_IF_ERROR(CheckBulkScope(spec));
-    RETURN_IF_ERROR(grpc_workflows::CheckFilterSupport(calls_, spec.filter));
     v1::StartBulkJobRequest request;
     v1::BulkJobSpec* out = request.mutable_spec();
     out->set_action(static_cast<v1::BulkAction>(spec.action));
@@ -113,14 +110,12 @@ class GrpcBulk final : public BulkClient {
  private:
   using Stub = v1::BulkService::Stub;
 
-  // In StartBulkJob, an older broker would ignore the key and change every task. It rejects this request.
   absl::StatusOr<BulkJobInfo> StartByKey(const v1::StartBulkJobRequest& start) {
     v1::StartSelectedBulkJobRequest request;
     *request.mutable_spec() = start.spec();
     request.set_request_id(start.request_id());
-    const auto response = calls_.Ask(&Stub::StartSelectedBulkJob, request);
-    if (!response.ok()) return key_lookup::ExplainError(response.status());
-    return ToBulkJobInfo(response->job());
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::StartSelectedBulkJob, request));
+    return ToBulkJobInfo(response.job());
   }
 
   GrpcCalls& calls_;

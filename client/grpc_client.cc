@@ -352,7 +352,6 @@ class GrpcClient : public Client {
   }
 
   absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size, const std::string& page_token) override {
-    RETURN_IF_ERROR(grpc_workflows::CheckFilterSupport(calls_, filter));
     if (filter.queue.empty()) return ListPage(&Stub::SearchTasks, filter, page_size, page_token);
     return ListPage(&Stub::ListTasks, filter, page_size, page_token);
   }
@@ -367,10 +366,7 @@ class GrpcClient : public Client {
     request.set_page_token(page_token);
     ASSIGN_OR_RETURN(auto response, calls_.Ask(method, request));
     TaskPage page;
-    for (v1::Task& task : *response.mutable_tasks()) {
-      RETURN_IF_ERROR(key_lookup::CheckListed(request.filter(), task));
-      page.tasks.push_back(ToTaskInfo(std::move(task)));
-    }
+    for (v1::Task& task : *response.mutable_tasks()) page.tasks.push_back(ToTaskInfo(std::move(task)));
     page.next_page_token = response.next_page_token();
     return page;
   }

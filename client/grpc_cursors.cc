@@ -18,13 +18,6 @@ namespace {
 
 using Stub = v1::SourceService::Stub;
 
-// gRPC's own UNIMPLEMENTED has no message.
-template <class Response>
-absl::StatusOr<Response> ExplainUnimplemented(absl::StatusOr<Response> response) {
-  if (!absl::IsUnimplemented(response.status())) return response;
-  return absl::UnimplementedError("the broker does not support source cursors; upgrade it");
-}
-
 template <class Request>
 absl::Status SetId(const std::string& queue, const std::string& name, Request* request) {
   request->set_queue(queue);
@@ -68,7 +61,7 @@ SourceCursor ToSourceCursor(const v1::SourceCursor& cursor) {
 absl::StatusOr<SourceCursor> Get(GrpcCalls& calls, const std::string& queue, const std::string& name) {
   v1::GetCursorRequest request;
   RETURN_IF_ERROR(SetId(queue, name, &request));
-  const auto response = ExplainUnimplemented(calls.Ask(&Stub::GetCursor, request));
+  const auto response = calls.Ask(&Stub::GetCursor, request);
   if (absl::IsNotFound(response.status())) return SourceCursor{queue, name};
   RETURN_IF_ERROR(response.status());
   return ToSourceCursor(response->cursor());
@@ -81,7 +74,7 @@ absl::StatusOr<std::vector<SourceCursor>> List(GrpcCalls& calls, const std::stri
   request.set_page_size(1'000);
   std::vector<SourceCursor> all;
   do {
-    ASSIGN_OR_RETURN(const auto page, ExplainUnimplemented(calls.Ask(&Stub::ListCursors, request)));
+    ASSIGN_OR_RETURN(const auto page, calls.Ask(&Stub::ListCursors, request));
     for (const v1::SourceCursor& cursor : page.cursors()) all.push_back(ToSourceCursor(cursor));
     request.set_page_token(page.next_page_token());
   } while (!request.page_token().empty());
@@ -110,8 +103,7 @@ absl::StatusOr<AdvancedCursor> Advance(GrpcCalls& calls, const SourceCursor& cur
     RETURN_IF_ERROR(AtTask(i, FillTaskSpec(std::move(tasks[i]), spec)));
     RETURN_IF_ERROR(PropagateTrace(trace, spec->mutable_headers()));
   }
-  ASSIGN_OR_RETURN(const auto response,
-                   ExplainUnimplemented(calls.Ask(&Stub::AdvanceCursor, request, GrpcCalls::IfAway::kRepeat, timeout)));
+  ASSIGN_OR_RETURN(const auto response, calls.Ask(&Stub::AdvanceCursor, request, GrpcCalls::IfAway::kRepeat, timeout));
   AdvancedCursor advanced{response.version()};
   for (const v1::EnqueueResult& result : response.results()) advanced.results.push_back(ToEnqueueResult(result));
   return advanced;

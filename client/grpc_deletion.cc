@@ -21,12 +21,8 @@ absl::StatusOr<DeleteTaskResult> Preview(GrpcCalls& calls, const v1::DeleteTaskR
   request.set_unique_key(deletion.unique_key());
   request.set_type(deletion.type());
   if (deletion.has_group()) request.set_group(deletion.group());
-  const auto response = calls.Ask(&Stub::PreviewDeleteTask, request);
-  if (absl::IsUnimplemented(response.status())) {
-    return absl::UnimplementedError("the broker does not support a dry run of a deletion; upgrade it");
-  }
-  RETURN_IF_ERROR(response.status());
-  return ToResult(response->preview());
+  ASSIGN_OR_RETURN(const auto response, calls.Ask(&Stub::PreviewDeleteTask, request));
+  return ToResult(response.preview());
 }
 
 absl::StatusOr<DeleteTaskResult> Delete(GrpcCalls& calls, v1::DeleteTaskRequest request,
@@ -52,9 +48,7 @@ absl::StatusOr<DeleteTaskResult> ByKey(GrpcCalls& calls, const std::string& queu
   RETURN_IF_ERROR(key_lookup::Validate(queue, unique_key));
   v1::DeleteTaskRequest request;
   RETURN_IF_ERROR(key_lookup::SetKey({queue, unique_key, options.type, options.group}, &request));
-  absl::StatusOr<DeleteTaskResult> result = Delete(calls, request, options);
-  if (!result.ok()) return key_lookup::ExplainError(result.status());
-  return result;
+  return Delete(calls, request, options);
 }
 
 RelatedTaskCounts ToCounts(const v1::RelatedTasks& related) {

@@ -1,7 +1,6 @@
 #include <utility>
 
 #include "client/grpc_calls.h"
-#include "client/ignored_settings.h"
 #include "client/messages.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
@@ -178,12 +177,6 @@ class GrpcQueues final : public QueueClient {
     v1::CreateQueueRequest request;
     request.mutable_queue()->Swap(filled.mutable_queue());
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateQueue, request));
-    const std::string ignored = IgnoredSetting(request.queue().settings(), response.queue().settings());
-    if (!ignored.empty()) {
-      return absl::FailedPreconditionError(
-          "the queue was created without " + ignored +
-          ", which this broker does not support; upgrade the broker, then update the queue");
-    }
     return ToQueueInfo(response.queue());
   }
 

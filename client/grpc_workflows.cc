@@ -1,6 +1,5 @@
 #include "client/grpc_workflows.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "client/lookup/keys.h"
@@ -12,27 +11,6 @@ namespace penstock::grpc_workflows {
 namespace {
 
 using Stub = v1::WorkflowService::Stub;
-
-absl::Status BrokerTooOld() { return absl::UnimplementedError("the broker does not support workflows; upgrade it"); }
-
-// gRPC's own UNIMPLEMENTED has no message.
-template <class Response>
-absl::StatusOr<Response> ExplainUnimplemented(absl::StatusOr<Response> response) {
-  if (absl::IsUnimplemented(response.status())) return BrokerTooOld();
-  return response;
-}
-
-// Whether an older broker has ignored include_values and step.
-bool IgnoresValues(const v1::GetWorkflowResponse& response, const std::string& requested_step) {
-  const auto unexpected = [&](const v1::Step& step) {
-    if (!requested_step.empty() && step.name() != requested_step) return true;
-    const bool has_result = step.kind() == v1::STEP_KIND_RUN || step.kind() == v1::STEP_KIND_SIGNAL ||
-                            (step.kind() == v1::STEP_KIND_CALL && !step.task_id().empty());
-    return has_result && step.state() == v1::STEP_STATE_COMPLETED && !step.timed_out() && !step.has_value();
-  };
-  return std::any_of(response.steps().begin(), response.steps().end(), unexpected) ||
-         (!response.unread_signals().empty() && !response.unread_signals(0).has_value());
-}
 
 }  // namespace
 
@@ -53,14 +31,14 @@ absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const std::variant<std::string, 
   request.mutable_value()->set_data(std::move(value.data));
   request.mutable_value()->set_content_type(std::move(value.content_type));
   request.set_request_id(request_id.empty() ? RandomHexId() : request_id);
-  ASSIGN_OR_RETURN(const auto response, ExplainUnimplemented(calls.Ask(&Stub::SignalTask, request)));
+  ASSIGN_OR_RETURN(const auto response, calls.Ask(&Stub::SignalTask, request));
   const std::optional<TaskId> recipient = TaskId::Parse(response.task_id());
   if (!recipient) return absl::InternalError("the broker returned no task id");
   return *recipient;
 }
 
 absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id) {
-  ASSIGN_OR_RETURN(const auto response, ExplainUnimplemented(calls.Ask(&Stub::GetWorkflow, id.ToString())));
+  ASSIGN_OR_RETURN(const auto response, calls.Ask(&Stub::GetWorkflow, id.ToString()));
   return ToWorkflowInfo(response);
 }
 
@@ -70,8 +48,7 @@ absl::StatusOr<WorkflowInfo> GetWithValues(GrpcCalls& calls, TaskId id, const st
   request.set_task_id(id.ToString());
   request.set_include_values(true);
   request.set_step(step);
-  ASSIGN_OR_RETURN(const auto response, ExplainUnimplemented(calls.Ask(&Stub::GetWorkflow, request)));
-  if (IgnoresValues(response, step)) return absl::UnimplementedError("the broker cannot show step values; upgrade it");
+  ASSIGN_OR_RETURN(const auto response, calls.Ask(&Stub::GetWorkflow, request));
   return ToWorkflowInfo(response);
 }
 
@@ -80,19 +57,7 @@ absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step) {
   v1::RetryWorkflowRequest request;
   request.set_task_id(id.ToString());
   request.set_from_step(from_step);
-  return ExplainUnimplemented(calls.Ask(&Stub::RetryWorkflow, request, GrpcCalls::IfAway::kGiveUp)).status();
-}
-
-absl::Status CheckFilterSupport(GrpcCalls& calls, const TaskFilter& filter) {
-  if (!filter.parent && !filter.workflows) return absl::OkStatus();
-  // Only a broker that knows the field rejects this request, which goes to the leader of the queue's partition.
-  v1::ListTasksRequest probe;
-  probe.mutable_filter()->set_queue(filter.queue);
-  probe.mutable_filter()->set_parent("?");
-  probe.set_page_size(1);
-  const absl::Status status = calls.Ask(&v1::TaskService::Stub::ListTasks, probe).status();
-  if (status.ok()) return BrokerTooOld();
-  return absl::IsInvalidArgument(status) ? absl::OkStatus() : status;
+  return calls.Ask(&Stub::RetryWorkflow, request, GrpcCalls::IfAway::kGiveUp).status();
 }
 
 }  // namespace penstock::grpc_workflows

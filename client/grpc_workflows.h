@@ -16,9 +16,6 @@ absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id);
 absl::StatusOr<WorkflowInfo> GetWithValues(GrpcCalls& calls, TaskId id, const std::string& step);
 absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step);
 
-// Unimplemented if the broker would ignore the filter's `parent` or `workflows`, and so match too many tasks.
-absl::Status CheckFilterSupport(GrpcCalls& calls, const TaskFilter& filter);
-
 }  // namespace penstock::grpc_workflows
 
 #endif  // PENSTOCK_CLIENT_GRPC_WORKFLOWS_H_

@@ -360,7 +360,7 @@ absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec) {
     RETURN_IF_ERROR(CheckName("type", task.type));
   } else if (task.type.empty() || task.type == task.workflow->name) {
     RETURN_IF_ERROR(FillWorkflow(*task.workflow, spec->mutable_workflow()));
-    task.type.clear();  // so that an old broker rejects the task instead of ignoring its graph
+    task.type.clear();
   } else {
     return InvalidField("type", "must be empty or the name of the workflow");
   }

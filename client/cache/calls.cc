@@ -5,7 +5,6 @@
 #include "client/task_spec.h"
 #include "client/trace_context.h"
 #include "common/clock.h"
-#include "common/random.h"
 #include "common/unavailable_result.h"
 
 namespace penstock::cache_client {
@@ -22,7 +21,6 @@ absl::StatusOr<FetchResult> Calls::Fetch(NewTask task, absl::Duration timeout) {
   const absl::Duration call_timeout = task.options.timeout;
   // Only the unary call returns a cached result inline.
   v1::EnqueueRequest request;
-  request.set_request_id(RandomHexId());  // for a broker without a cache
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));
   RETURN_IF_ERROR(PropagateTrace(CurrentTrace(), request.mutable_task()->mutable_headers()));
   const auto response = calls_.Ask(&v1::TaskService::Stub::Enqueue, request, GrpcCalls::IfAway::kRepeat, call_timeout);
@@ -52,7 +50,7 @@ absl::StatusOr<FetchResult> Calls::Resolve(const std::string& queue, TaskId id, 
 }
 
 absl::StatusOr<FetchResult> Calls::Read(const v1::CachedResult& cached, bool stale) {
-  // Only an older broker caches such a result.
+  // Entries of storage format 5 can hold such a result.
   if (IsUnavailableResult(cached.result_content_type())) return UnavailableResultError(cached.task_id());
   FetchResult fetched{TaskId::Parse(cached.task_id()).value_or(TaskId()), cached.result(),
                       cached.result_content_type()};

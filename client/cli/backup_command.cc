@@ -32,22 +32,14 @@ std::string NameOfBackup(const v1::Backup& backup) {
                      backup.broker().empty() ? "" : " on broker " + Printable(backup.broker()));
 }
 
-// Older brokers ignore the field `broker`, and would act on their own backup with the same id.
-absl::StatusOr<v1::ListBackupsResponse> FetchBackups(CommandContext& context, const v1::ListBackupsRequest& request) {
-  ASSIGN_OR_RETURN(v1::ListBackupsResponse response, Call(context, &AdminStub::ListBackups, request));
-  if (request.broker().empty() || response.backups().empty() || !response.backups(0).broker().empty()) return response;
-  return absl::FailedPreconditionError(
-      "the broker that responded is too old for --on; name an upgraded one in --endpoint");
-}
-
 // The list in which a request looks for its backup.
-template <class Request>
-absl::StatusOr<v1::ListBackupsResponse> FetchCandidates(CommandContext& context, const Request& request) {
+absl::StatusOr<v1::ListBackupsResponse> FetchCandidates(CommandContext& context,
+                                                        const v1::VerifyBackupRequest& request) {
   v1::ListBackupsRequest list;
   list.set_folder(request.folder());
   list.set_broker(request.broker());
   if (request.has_partition()) list.set_partition(request.partition());
-  return FetchBackups(context, list);
+  return Call(context, &AdminStub::ListBackups, list);
 }
 
 absl::StatusOr<v1::CreateBackupResponse> CreateOne(CommandContext& context, const v1::CreateBackupRequest& request) {
@@ -70,12 +62,12 @@ absl::StatusOr<v1::CreateBackupResponse> CreateOne(CommandContext& context, cons
   return last;
 }
 
-// The fallback if a complete backup is not possible. Skips the partitions that `made` already has.
+// The fallback if a complete backup is not possible.
 absl::Status CreateSeparately(CommandContext& context, v1::CreateBackupRequest request, v1::ListBackupsResponse* made) {
   ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::GetCluster, v1::GetClusterRequest()));
   context.Note("cannot create a complete backup; backing up each partition on its leader, without a manifest");
   absl::Status failure;
-  for (int partition = made->backups_size(); partition < response.cluster().partitions_size(); ++partition) {
+  for (int partition = 0; partition < response.cluster().partitions_size(); ++partition) {
     request.set_partition(static_cast<uint32_t>(partition));
     const auto one = CreateOne(context, request);
     if (one.ok()) *made->add_backups() = one->backup();
@@ -90,13 +82,10 @@ absl::Status CreateAllPartitions(CommandContext& context, v1::CreateBackupReques
   all.set_partition(0);
   all.set_all_partitions(true);
   const auto complete = CreateOne(context, all);
-  if (complete.ok() && !complete->parts().empty()) {
+  if (complete.ok()) {
     *made->mutable_backups() = complete->parts();
     return absl::OkStatus();
   }
-  // Some leader runs an older version.
-  if (complete.ok()) *made->add_backups() = complete->backup();
-  if (complete.ok() || absl::IsUnimplemented(complete.status())) return CreateSeparately(context, request, made);
   if (absl::IsUnavailable(complete.status()) || absl::IsFailedPrecondition(complete.status()) ||
       absl::IsDataLoss(complete.status())) {
     request.clear_keep();  // the last complete backup must stay
@@ -130,7 +119,7 @@ Cell StatusOfBackup(const v1::Backup& backup) {
 absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& request) {
   ListPrinter list(context, "backups");
   const auto show = [&](const v1::ListBackupsRequest& one) {
-    ASSIGN_OR_RETURN(const v1::ListBackupsResponse response, FetchBackups(context, one));
+    ASSIGN_OR_RETURN(const v1::ListBackupsResponse response, Call(context, &AdminStub::ListBackups, one));
     for (const std::string& problem : response.problems())
       context.Note("the list may be incomplete: " + Printable(problem));
     for (const v1::Backup& backup : response.backups()) {
@@ -157,7 +146,6 @@ absl::Status VerifyBackup(CommandContext& context, const v1::VerifyBackupRequest
   ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   // Reading a large backup takes long; only --timeout limits it.
   const absl::Duration timeout = context.globals.timeout.value_or(absl::Hours(24 * 365));
-  if (!request.broker().empty()) RETURN_IF_ERROR(FetchCandidates(context, request).status());
   v1::Backup last;
   std::string text;
   const auto verify = [&](const v1::VerifyBackupRequest& one) {
@@ -188,7 +176,6 @@ struct DeleteArguments {
 
 absl::Status DeleteBackup(CommandContext& context, const DeleteArguments& arguments) {
   const std::string id = std::to_string(arguments.request.backup_id());
-  if (!arguments.request.broker().empty()) RETURN_IF_ERROR(FetchCandidates(context, arguments.request).status());
   RETURN_IF_ERROR(context.Confirm(arguments.yes, fmt::format("This will delete backup {}.", id), id));
   ASSIGN_OR_RETURN(const auto response, Call(context, &AdminStub::DeleteBackup, arguments.request));
   return PrintMessage(context, response, id, [&] { return fmt::format("backup {} deleted\n", id); });

@@ -45,10 +45,8 @@ std::vector<broker::CommitId> EpochStarts(const Data& data) {
   return starts;
 }
 
-// Older brokers do not report their lineage.
 bool HasAllOf(const Data& data, const Data& other) {
-  return !data.has_last() ||
-         broker::HistoryContains(EpochStarts(data), CommitOf(data.last()),
+  return broker::HistoryContains(EpochStarts(data), CommitOf(data.last()),
                                  broker::PositionOf(CommitOf(other.acknowledged()), EpochStarts(other)));
 }
 

@@ -60,7 +60,7 @@ void AddRunningBrokers(const CommandContext& context, v1::Cluster* cluster) {
 
 absl::StatusOr<int> ShowCluster(CommandContext& context, const v1::GetClusterRequest& request) {
   ASSIGN_OR_RETURN(const v1::GetClusterResponse response, Call(context, &ClusterStub::GetCluster, request));
-  v1::Cluster cluster = WithLeaderProblems(response.cluster());
+  v1::Cluster cluster = response.cluster();
   if (!request.own_view()) AddRunningBrokers(context, &cluster);
   RETURN_IF_ERROR(PrintMessage(context, cluster, cluster.leader(),
                                [&] { return ClusterReport(cluster, context.Now(), context.MakeTableOptions()); }));
@@ -105,34 +105,11 @@ absl::StatusOr<std::vector<ClusterAnswer>> AskBrokers(CommandContext& context, b
   return answers;
 }
 
-// Older brokers ignore validate_only, and would apply the request. Every version rejects this probe: older ones for its
-// kind, which was added together with validate_only, and newer ones for its epoch.
-absl::StatusOr<bool> CanValidate(Connection& broker) {
-  v1::BeginClusterRequest probe;
-  probe.set_kind(v1::BeginClusterRequest::KIND_SALVAGE);
-  probe.set_seen_epoch(INT64_MAX);
-  probe.set_validate_only(true);
-  const absl::Status status = broker.Call(&ClusterStub::BeginCluster, probe).status();
-  if (!absl::IsInvalidArgument(status)) RETURN_IF_ERROR(status);
-  return FieldOf(status) != "kind";
-}
-
 absl::Status ValidateStep(CommandContext& context, const Beginning& step) {
   ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, step.beginner.endpoint));
-  ASSIGN_OR_RETURN(const bool can_validate, CanValidate(*broker));
-  if (can_validate) {
-    v1::BeginClusterRequest request = step.request;
-    request.set_validate_only(true);
-    return broker->Call(&ClusterStub::BeginCluster, request).status();
-  }
-  const std::string too_old = fmt::format("broker {} is too old to check partition {} beforehand",
-                                          Printable(step.beginner.cluster.seen_by()), step.request.partition());
-  // Recovering only some partitions does no harm, but changing the patterns of only some stops the cluster.
-  if (step.beginner.cluster.data().state() == v1::ClusterData::STATE_OTHER_PARTITIONS) {
-    return absl::FailedPreconditionError(too_old + ". Upgrade it, or change one partition at a time with --partition");
-  }
-  context.Note(too_old);
-  return absl::OkStatus();
+  v1::BeginClusterRequest request = step.request;
+  request.set_validate_only(true);
+  return broker->Call(&ClusterStub::BeginCluster, request).status();
 }
 
 absl::Status ValidatePlan(CommandContext& context, const std::vector<Beginning>& plan) {
@@ -319,13 +296,8 @@ absl::Status SalvageCluster(CommandContext& context, const SalvageArguments& arg
   request.set_accept_loss(true);
   request.set_partition(static_cast<uint32_t>(partition));
   ASSIGN_OR_RETURN(const auto broker, ConnectTo(context, named->endpoint));
-  const auto response = broker->Call(&ClusterStub::BeginCluster, request);
-  if (FieldOf(response.status()) == "kind") {
-    return absl::FailedPreconditionError(
-        fmt::format("broker {} is too old to salvage its store; upgrade it", arguments.broker));
-  }
-  RETURN_IF_ERROR(response.status());
-  return PrintMessage(context, response->cluster(), arguments.broker,
+  ASSIGN_OR_RETURN(const auto response, broker->Call(&ClusterStub::BeginCluster, request));
+  return PrintMessage(context, response.cluster(), arguments.broker,
                       [&] { return "accepted the loss of corrupt data on " + Printable(arguments.broker) + "\n"; });
 }
 

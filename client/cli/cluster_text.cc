@@ -156,16 +156,4 @@ std::string ClusterReport(const v1::Cluster& cluster, absl::Time now, const Tabl
   return text;
 }
 
-v1::Cluster WithLeaderProblems(v1::Cluster cluster) {
-  const auto is_unreported = [](const v1::Cluster& one) {
-    return !one.brokers().empty() && !IsLed(one) && one.problems().empty();
-  };
-  if (cluster.partitions().empty() && is_unreported(cluster)) cluster.add_problems("there is currently no leader");
-  for (int number = 0; number < cluster.partitions_size(); ++number) {
-    if (is_unreported(cluster.partitions(number)))
-      cluster.add_problems(fmt::format("partition {}: there is currently no leader", number));
-  }
-  return cluster;
-}
-
 }  // namespace penstock::cli

@@ -17,9 +17,6 @@ std::string ClusterNotices(const v1::Cluster& cluster, const TableOptions& optio
 // The output of `penstock cluster status`.
 std::string ClusterReport(const v1::Cluster& cluster, absl::Time now, const TableOptions& options);
 
-// Adds a problem for each partition without a leader, which older brokers do not always report.
-v1::Cluster WithLeaderProblems(v1::Cluster cluster);
-
 // Some broker leads, as far as the one that tells can see.
 bool IsLed(const v1::Cluster& partition);
 

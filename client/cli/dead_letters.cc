@@ -96,11 +96,11 @@ absl::StatusOr<std::vector<v1::TaskFilter>> DeadLetterFilters(CommandContext& co
   const absl::StatusOr<v1::GetQueueResponse> target = Call(context, &AdminStub::GetQueue, name);
   if (absl::IsNotFound(target.status())) return filters;
   if (!absl::IsPermissionDenied(target.status())) RETURN_IF_ERROR(target.status());
-  if (target.ok() && !target->queue().dead_letter_sources().empty()) {
+  if (target.ok()) {
     filters.push_back(DeadLetterFilter(dead, name, dead.queue()));
   } else {
-    context.Note(fmt::format("warning: tasks in the dead-letter queue {} are not included: {}", name,
-                             target.ok() ? "the broker is too old" : "you lack the read permission for it"));
+    context.Note(fmt::format(
+        "warning: tasks in the dead-letter queue {} are not included: you lack the read permission for it", name));
   }
   return filters;
 }

@@ -14,8 +14,7 @@
 namespace penstock::cli {
 
 // Applies the conditions of `dead` to the dead letters that wait in its queue, or in any queue if it names none. With
-// `follow`, a second filter selects those that its queue has sent away. There is no filter for
-// a broker that would ignore it.
+// `follow`, a second filter selects those that its queue has sent away.
 absl::StatusOr<std::vector<v1::TaskFilter>> DeadLetterFilters(CommandContext& context, const v1::TaskFilter& dead,
                                                               bool follow);
 

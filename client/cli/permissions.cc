@@ -24,10 +24,8 @@ absl::Status CheckResultReadable(const v1::Task& task) {
 }
 
 absl::StatusOr<bool> MayReadPayloads(CommandContext& context, std::string_view queue) {
-  const auto caller = Call(context, &v1::AccessService::Stub::GetCaller, v1::GetCallerRequest());
-  if (absl::IsUnimplemented(caller.status())) return true;  // The broker predates access control.
-  if (!caller.ok()) return caller.status();
-  for (const v1::AccessRule& granted : caller->rules()) {
+  ASSIGN_OR_RETURN(const auto caller, Call(context, &v1::AccessService::Stub::GetCaller, v1::GetCallerRequest()));
+  for (const v1::AccessRule& granted : caller.rules()) {
     AccessRule rule;
     rule.queues.assign(granted.queues().begin(), granted.queues().end());
     for (const std::string& name : granted.rights()) {

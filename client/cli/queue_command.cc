@@ -4,7 +4,6 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/deletion.h"
@@ -17,7 +16,6 @@
 #include "client/cli/task_fields.h"
 #include "client/cli/task_view.h"
 #include "client/cli/workflow/releases.h"
-#include "client/ignored_settings.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -118,7 +116,6 @@ std::string StoredBytesText(const v1::QueueSettings& settings, const v1::QueueSt
   if (stats.stored_bytes_incomplete()) text = "at least " + text + " (still counting)";
   if (settings.max_stored_bytes() != 0)
     return text + "; enqueues are rejected above " + FormatSize(settings.max_stored_bytes());
-  // An older broker always reports 0.
   return stats.stored_bytes() != 0 || stats.stored_bytes_incomplete() ? text : "";
 }
 
@@ -284,13 +281,6 @@ absl::Status CreateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
   v1::CreateQueueRequest request;
   *request.mutable_queue() = given.queue();
   ASSIGN_OR_RETURN(const v1::CreateQueueResponse response, Call(context, &AdminStub::CreateQueue, request));
-  const std::string ignored = IgnoredSetting(request.queue().settings(), response.queue().settings());
-  if (!ignored.empty()) {
-    const std::string option = ignored == "events" ? ignored : "--" + absl::StrReplaceAll(ignored, {{"_", "-"}});
-    return absl::FailedPreconditionError(
-        "the queue was created without " + option +
-        ", which this broker does not support; upgrade the broker, then update the queue");
-  }
   return PrintQueue(context, response.queue());
 }
 

@@ -17,7 +17,6 @@ namespace {
 // Starts the job on the given tasks, on those of a dry run, or else on all that match.
 absl::StatusOr<v1::BulkJob> StartJob(CommandContext& context, const v1::BulkJobSpec& spec,
                                      const std::vector<std::string>& ids, const std::string& dry_run = "") {
-  // StartBulkJob rejects a unique key.
   const bool by_key = !spec.filter().unique_key().empty();
   if (ids.empty() && dry_run.empty() && !by_key) {
     v1::StartBulkJobRequest request;

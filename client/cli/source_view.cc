@@ -21,10 +21,9 @@ absl::StatusOr<SourcesByName> ReadSourceHealth(CommandContext& context, const st
   v1::ListSourcesRequest request;
   request.set_name(name);
   const auto add = [&](const v1::Source& source) { sources[source.name()].push_back(source); };
-  const absl::Status status = WalkPages(context, {0, ""}, &v1::SourceService::Stub::ListSources, request,
-                                        &v1::ListSourcesResponse::sources, add)
-                                  .status();
-  if (!status.ok() && !absl::IsUnimplemented(status)) return status;  // an older broker has only cursors
+  RETURN_IF_ERROR(WalkPages(context, {0, ""}, &v1::SourceService::Stub::ListSources, request,
+                            &v1::ListSourcesResponse::sources, add)
+                      .status());
   return sources;
 }
 

@@ -64,12 +64,11 @@ bool LeavesTasks(const v1::DeleteTaskResponse& response) {
 absl::StatusOr<int> DeleteTasksByKey(CommandContext& context, const TaskDeleteArguments& arguments) {
   v1::DeleteTaskRequest request;
   RETURN_IF_ERROR(key_lookup::SetKey(arguments.tasks.key(), &request));
-  const auto response = AwaitDeletion(context, request, arguments.dry_run);
-  if (!response.ok()) return key_lookup::ExplainError(response.status());
+  ASSIGN_OR_RETURN(const auto response, AwaitDeletion(context, request, arguments.dry_run));
   const std::string key = Printable(request.unique_key());
-  RETURN_IF_ERROR(PrintDeletion(context, *response, arguments.dry_run, key,
-                                CountOf(response->deleted(), "task") + " with unique key " + key));
-  return LeavesTasks(*response) && !arguments.dry_run ? kExitPartial : kExitOk;
+  RETURN_IF_ERROR(PrintDeletion(context, response, arguments.dry_run, key,
+                                CountOf(response.deleted(), "task") + " with unique key " + key));
+  return LeavesTasks(response) && !arguments.dry_run ? kExitPartial : kExitOk;
 }
 
 absl::StatusOr<int> DeleteTasks(CommandContext& context, const TaskDeleteArguments& arguments) {

@@ -59,9 +59,7 @@ bool AnyAttemptFailed(const v1::Task& task) {
                      [](const v1::Attempt& attempt) { return attempt.outcome() == v1::ATTEMPT_OUTCOME_FAILED; });
 }
 
-std::string CacheNotice(const v1::EnqueueResult& result) {
-  if (!result.has_cache()) return "the broker has no result cache, so the task runs uncached; upgrade the broker";
-  const v1::CacheLookup& lookup = result.cache();
+std::string CacheNotice(const v1::CacheLookup& lookup) {
   std::string text = fmt::format("cache {}: key {}", Word(v1::CacheStatus_Name(lookup.status()), "CACHE_STATUS_"),
                                  Printable(lookup.key()));
   if (lookup.has_cached()) text += ", age " + penstock::FormatDuration(FromProto(lookup.cached().age()));
@@ -228,7 +226,7 @@ absl::StatusOr<int> ReportEnqueued(CommandContext& context, const v1::TaskSpec& 
                                    bool wait) {
   const std::string& id = result.task_id();
   if (spec.has_cache()) {
-    context.Note(CacheNotice(result));
+    context.Note(CacheNotice(result.cache()));
   } else if (result.replaced()) {
     context.Note(fmt::format("task {} has the same unique key and was replaced", id));
   } else if (result.duplicate() && spec.has_signal()) {

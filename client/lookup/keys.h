@@ -28,21 +28,14 @@ absl::Status SetKey(const UniqueKeyHolder& key, Request* request) {
   return absl::OkStatus();
 }
 
-// An older broker ignores the key in a request, and reports that the task id is missing. This replaces that error.
-absl::Status ExplainError(const absl::Status& status);
-
-// Unimplemented if the listed task shows that the broker has ignored the filter's unique key.
-absl::Status CheckListed(const v1::TaskFilter& filter, const v1::Task& task);
-
 // Returns the id of the task with the key. `call(method, request)` makes one RPC.
 template <class Call>
 absl::StatusOr<std::string> Find(const UniqueKeyHolder& key, const Call& call) {
   RETURN_IF_ERROR(Validate(key.queue, key.unique_key));
   const auto find = [&](auto method, auto request) -> absl::StatusOr<std::string> {
     RETURN_IF_ERROR(SetKey(key, &request));
-    const auto response = call(method, request);
-    if (!response.ok()) return ExplainError(response.status());
-    return response->task().task_id();
+    ASSIGN_OR_RETURN(const auto response, call(method, request));
+    return response.task().task_id();
   };
   absl::StatusOr<std::string> id = find(&v1::TaskService::Stub::GetTask, v1::GetTaskRequest());
   if (!absl::IsPermissionDenied(id.status())) return id;

@@ -18,8 +18,6 @@ absl::Status SourceMap::Locate(const absl::Status& status) const {
   if (field.empty()) field = problem.substr(0, problem.find(": "));
   if (problem.starts_with(field + ": ")) problem.erase(0, field.size() + 2);
   if (field.starts_with("schedule.")) field.erase(0, field.find('.') + 1);
-  // An older broker ignores the graph and sees a task without a type.
-  if (field == "task.type") return absl::UnimplementedError("the broker does not support workflows; upgrade it");
   for (size_t end = field.size(); end != 0 && end != std::string::npos; end = field.find_last_of(".[", end - 1)) {
     const auto source = sources_.find(field.substr(0, end));
     if (source == sources_.end()) continue;

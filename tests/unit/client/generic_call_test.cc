@@ -51,9 +51,9 @@ TEST_F(GenericCallTest, KnowsEveryRpcOfTheApi) {
 
 TEST_F(GenericCallTest, RejectsAnInvalidRequestWithoutABroker) {
   broker_->Stop();
-  for (const char* json :
-       {"[]", "null", "{", "{} {}", R"({"pageSize": "many"})", R"({"pageSize": true})", R"({"pageSize": [1]})",
-        R"({"pageSize": {}})", R"({"filter": 1})", R"({"filter": [{}]})", R"({"unknown": null})"}) {
+  for (const char* json : {"[]", "null", "{", "{} {}", "{pageSize: 1}", R"({"pageSize": "many"})",
+                           R"({"pageSize": true})", R"({"pageSize": [1]})", R"({"pageSize": {}})", R"({"filter": 1})",
+                           R"({"filter": [{}]})", R"({"unknown": null})"}) {
     EXPECT_EQ(FieldOf(client_->Call("TaskService.ListTasks", json).status()), "request") << json;
   }
 }

@@ -23,12 +23,6 @@ class RequestGuardsTest : public ::testing::Test, public v1::TaskService::Servic
     client_ = Client::Connect("127.0.0.1:" + std::to_string(port)).value();
   }
 
-  // Ignores the filter, like a broker that predates workflows.
-  grpc::Status ListTasks(grpc::ServerContext*, const v1::ListTasksRequest*, v1::ListTasksResponse* response) override {
-    response->add_tasks();
-    return grpc::Status::OK;
-  }
-
   grpc::Status CancelTask(grpc::ServerContext*, const v1::CancelTaskRequest* request,
                           v1::CancelTaskResponse*) override {
     return FailFirst(request->request_id());
@@ -61,12 +55,6 @@ TEST_F(RequestGuardsTest, OnlyARetriedCancellationKeepsItsRequestId) {
   EXPECT_NE(request_ids_[1], request_ids_[2]);
 }
 
-TEST_F(RequestGuardsTest, ABulkFilterThatTheBrokerWouldIgnoreIsRejected) {
-  const auto job =
-      client_->Call("BulkService.StartBulkJob", R"({"spec": {"filter": {"queue": "q", "workflows": true}}})");
-  EXPECT_EQ(job.status().message(), "the broker does not support workflows; upgrade it");
-}
-
 TEST_F(RequestGuardsTest, OnlyARetriedDeletionKeepsItsRequestIdAndADryRunSendsNone) {
   EXPECT_TRUE(absl::IsUnimplemented(client_->DeleteTaskById(TaskId(0, 1, 0), {.dry_run = true}).status()));
   ASSERT_TRUE(client_->DeleteTasksByKey("q", "k").ok());
@@ -75,17 +63,6 @@ TEST_F(RequestGuardsTest, OnlyARetriedDeletionKeepsItsRequestIdAndADryRunSendsNo
   ASSERT_EQ(request_ids_.size(), 3);
   EXPECT_EQ(request_ids_[0], request_ids_[1]);
   EXPECT_NE(request_ids_[1], request_ids_[2]);
-}
-
-TEST_F(RequestGuardsTest, AUniqueKeyThatTheBrokerWouldIgnoreIsRejected) {
-  const TaskFilter filter{.queue = "q", .unique_key = "k"};
-  const std::string too_old = "the broker cannot find tasks by unique key; upgrade it";
-  EXPECT_EQ(client_->ListTasks(filter).status().message(), too_old);
-  EXPECT_EQ(client_->Bulk().Start({.filter = filter}).status().message(), too_old);
-  for (const std::string field : {"uniqueKey", "deadLetterSource"}) {
-    const auto job = client_->Call("BulkService.StartBulkJob", R"({"spec": {"filter": {")" + field + R"(": "k"}}})");
-    EXPECT_TRUE(absl::IsInvalidArgument(job.status())) << job.status();
-  }
 }
 
 TEST_F(RequestGuardsTest, AnEmptyTagDoesNotDeleteAllCompletedTasks) {
