@@ -32,14 +32,7 @@ absl::StatusOr<std::string> ReadTokenFile(const std::string& path) {
 }  // namespace
 
 absl::StatusOr<std::string> ParseToken(std::string_view text) {
-  std::string token;
-  if (const bool little = text.starts_with("\xFF\xFE"); little || text.starts_with("\xFE\xFF")) {
-    for (size_t i = 2; i + 1 < text.size(); i += 2) {
-      token += text[little ? i + 1 : i] == '\0' ? text[little ? i : i + 1] : '\x80';
-    }
-  } else {
-    token = text.substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0);
-  }
+  std::string token(text.substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0));
   absl::StripAsciiWhitespace(&token);
   if (token.empty()) return absl::InvalidArgumentError("the token is empty");
   const auto visible = [](char c) { return absl::ascii_isgraph(static_cast<unsigned char>(c)); };

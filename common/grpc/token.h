@@ -11,8 +11,7 @@
 
 namespace penstock {
 
-// The token in a text as people and their systems save it: without white space around it and a byte order mark, also
-// from UTF-16. InvalidArgument says what is wrong, and nothing of the text.
+// Strips surrounding whitespace and a UTF-8 byte order mark. InvalidArgument never quotes the text.
 absl::StatusOr<std::string> ParseToken(std::string_view text);
 
 // The token that a client or worker shows. Any thread.

@@ -60,7 +60,7 @@ class Commands(Case):
         self.assertEqual((file.stat().st_mode & 0o777, ann in file.read_text()), (0o640, False))
         broker = self.start("--access.file", str(file))
         self.assertIn("--token-file", self.cli("status", code=4))
-        (self.folder / "ann.token").write_bytes((ann + "\r\n").encode("utf-16"))
+        (self.folder / "ann.token").write_bytes((ann + "\r\n").encode("utf-8-sig"))
         self.environment["PENSTOCK_TOKEN_FILE"] = "ann.token"
         self.assertRegex(self.cli("access", "whoami"), r"(?s)ann, token expires on .*mail-\*")
         task = self.cli("enqueue", "mail-out", "t", "-o", "name").strip()

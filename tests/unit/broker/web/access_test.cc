@@ -106,11 +106,11 @@ TEST(AccessTest, ALastTokenThatEndsSoonIsNoticed) {
 
 TEST(AccessTest, TokensAreReadAsSystemsSaveThem) {
   using std::string_literals::operator""s;
-  for (const std::string& text :
-       {"ab"s, " ab\r\n"s, "\xEF\xBB\xBF"s + "ab\n", "\xFF\xFE"s + "a\0b\0\r\0\n\0"s, "\xFE\xFF\0a\0b"s}) {
+  for (const std::string& text : {"ab"s, " ab\r\n"s, "\xEF\xBB\xBF"s + "ab\n"}) {
     EXPECT_EQ(ParseToken(text).value_or("refused"), "ab");
   }
-  for (const std::string& text : {"\n"s, "a b"s, "a\nb"s, "\xC3\xA4"s, std::string(14'337, 'a')})
+  for (const std::string& text :
+       {"\n"s, "a b"s, "a\nb"s, "\xC3\xA4"s, "\xFF\xFE"s + "a\0b\0"s, std::string(14'337, 'a')})
     EXPECT_FALSE(ParseToken(text).ok());
 }
 
