@@ -14,7 +14,6 @@
 #include "common/grpc/grpc_log.h"
 #include "common/logging.h"
 #include "common/status.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "fmt/ostream.h"
 
@@ -110,9 +109,8 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
            "and `penstock schedule resume`.\n";
   }
   if (has_sources && !flags.new_installation && flags.logs.empty()) {
-    LogWarning("backup", "shared-installation", "",
-               "relays treat the restored broker as the original, so it can take messages from the original's sources; "
-               "if the original keeps running, restore again with --new-installation");
+    err << "penstock-broker: relays treat the restored broker as the original, so it can take messages from the "
+           "original's sources; if the original keeps running, restore again with --new-installation\n";
   }
   return damaged ? kExitDamaged : 0;
 }

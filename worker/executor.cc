@@ -17,7 +17,6 @@
 #include "common/mutex.h"
 #include "common/status.h"
 #include "common/status_details.h"
-#include "common/warnings/log.h"
 #include "google/protobuf/message_lite.h"
 #include "worker/crew.h"
 #include "worker/follow_ups.h"
@@ -147,10 +146,9 @@ void TaskContext::Log(std::string line) {
   sink_.OnLog(task_.id, task_.fencing_token, std::move(line));
 }
 
-void TaskContext::Warn(std::string_view code, const std::string& message) const {
-  std::optional<std::string> line =
-      LogWarning("worker", code, task_.type, "task " + task_.id.ToString() + ": " + message);
-  if (line) sink_.OnLog(task_.id, task_.fencing_token, *std::move(line));
+void TaskContext::LogError(const std::string& message) const {
+  LogFor("worker").error("{} task={}", message, task_.id.ToString());
+  sink_.OnLog(task_.id, task_.fencing_token, message);
 }
 
 absl::Status TaskContext::Enqueue(std::string queue, std::string type, std::string payload, EnqueueOptions options) {

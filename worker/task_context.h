@@ -185,8 +185,8 @@ class TaskContext {
   void Progress(double percent, std::string text = {});
   // Kept with the task: lines of at most 4 KiB, 64 KiB in all, if the broker's limits are not changed.
   void Log(std::string line);
-  // For the runtime: writes a rate-limited warning about this task's type to the worker's log and the task's.
-  void Warn(std::string_view code, const std::string& message) const;
+  // For the runtime: writes to the worker's log and the task's.
+  void LogError(const std::string& message) const;
 
   // Appends a string to the task's output stream (Client::Stream). Returns once the item is buffered, and waits while
   // the buffer is full. All items are stored before the outcome of the task or step.

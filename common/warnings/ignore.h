@@ -7,8 +7,8 @@
 
 namespace penstock {
 
-// Turns off a warning (docs/reference/warnings.md) in this process, for one subject such as a task type, or by default
-// for all. PENSTOCK_IGNORE_WARNINGS=code,code:subject does the same. Accepts any code, and returns OK.
+// Turns off a warning (docs/reference/warnings.md) in this process, for one subject such as a spool directory, or for
+// all. PENSTOCK_IGNORE_WARNINGS=code,code:subject does the same. Accepts any code, and returns OK.
 absl::Status IgnoreWarning(std::string_view code, std::string_view subject = {});
 
 }  // namespace penstock

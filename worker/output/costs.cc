@@ -47,10 +47,11 @@ void RunCosts::Finish(const TaskContext& context, absl::Duration start) {
     MutexLock lock(mu_);
     while (sending_ && limit_.TimeLeft(start) > absl::ZeroDuration()) changed_.WaitFor(mu_, limit_.TimeLeft(start));
     if (limit_.lost()) return;
-    status = sending_ ? absl::CancelledError("the run was cancelled before the broker responded") : status_;
+    status = sending_ ? absl::CancelledError("the run was cancelled before the broker responded")
+                      : std::exchange(status_, absl::OkStatus());
   }
   if (!status.ok()) {
-    context.Warn("unreported-cost", "throttles do not count the reported cost: " + std::string(status.message()));
+    context.LogError("a cost report failed, so throttles keep the earlier amount: " + std::string(status.message()));
   }
 }
 

@@ -33,7 +33,7 @@ class RunCosts : public std::enable_shared_from_this<RunCosts> {
   // Validates a report, which a replay may hold back. Precedes Add.
   absl::Status Admit(const std::string& unit, uint64_t amount);
   void Add(const std::string& unit, uint64_t amount);
-  // Waits until the broker has the totals, and warns if it has rejected them.
+  // Waits until the broker has the totals, and logs an error if it has rejected them.
   void Finish(const TaskContext& context, absl::Duration start);
   void OnCancel(CancelReason reason);
 

@@ -40,7 +40,7 @@ class Restore(TaskCase):
         self.b.start()
 
     def test_only_a_new_installation_has_its_own_owner_ids(self) -> None:
-        self.assertIn("[warning shared-installation]", self.run_broker("same", *self.restore))
+        self.assertIn("restore again with --new-installation", self.run_broker("same", *self.restore))
         self.assertEqual(self.run_broker("staging", *self.restore, "--new-installation"), "")
         self.switch_to("same")
         self.assertEqual(self.owner(), self.original_owner)

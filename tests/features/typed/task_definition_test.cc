@@ -8,7 +8,6 @@
 #include "broker/test_broker.h"
 #include "client/outbox/enqueue.h"
 #include "common/status.h"
-#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "google/protobuf/wrappers.pb.h"
 #include "gtest/gtest.h"

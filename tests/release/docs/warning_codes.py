@@ -5,10 +5,10 @@ import sys
 from pathlib import Path
 
 CODE = r"[a-z]+(?:-[a-z]+)+"
-LIBRARY_LISTS = ("client/go/internal/warning/warning.go", "client/typescript/src/warnings.ts")
+LIBRARY_LISTS = ("client/typescript/src/warnings.ts",)
 # The other libraries have no list, so their calls are searched.
-LIBRARY_CALLS = ("client/python/src/penstock/**/*.py", "client/**/*.cc", "worker/**/*.cc")
-CALL = rf'\b(?:warn|\w*Warn|LogWarning)\(\s*(?:"\w+",\s*)?"({CODE})"'
+LIBRARY_CALLS = ("client/python/src/penstock/**/*.py", "client/**/*.cc", "client/go/**/*.go")
+CALL = rf'\b(?:warn|LogWarning|warning\.Log)\(\s*(?:[\w".]+,\s*)?"({CODE})"'
 # A code is the first argument of Problem, Notice or a local `add`, or it follows a severity.
 FINDING = r'(?:\b(?:Problem|Notice|add)\(|(?:kProblem|kNotice|_PROBLEM|_NOTICE|severity),)\s*"([a-z-]+)",'
 

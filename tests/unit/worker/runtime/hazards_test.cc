@@ -1,12 +1,14 @@
 // What the C++ library rejects or warns about, against a TestBroker.
 
 #include <cmath>
+#include <cstdio>
+#include <cstdlib>
 #include <latch>
 
 #include "broker/test_broker.h"
 #include "client/client.h"
 #include "client/json.h"
-#include "common/warnings/filter.h"
+#include "common/log_sink.h"
 #include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "google/protobuf/struct.pb.h"
@@ -20,8 +22,6 @@ using ::testing::HasSubstr;
 
 class HazardsTest : public ::testing::Test {
  protected:
-  HazardsTest() { ResetWarningsForTest(); }
-
   // Returns the task's log and error.
   std::string Process(const std::string& type, const ListValue& payload) {
     const TaskId id = client_->Enqueue("q", type, payload).value();
@@ -44,7 +44,6 @@ TEST_F(HazardsTest, UnknownFieldsFollowTheHandlersOption) {
   worker_.RegisterBatch<ListValue, ListValue>("reject", [](auto tasks) { return std::vector<ListValue>(tasks.size()); },
                                               {.unknown_fields = UnknownFields::kReject});
   ASSERT_TRUE(worker_.Start().ok());
-  EXPECT_TRUE(IgnoreWarning("code-of-another-version").ok());
   ListValue payload;
   auto& nested = (*payload.add_values()->mutable_struct_value()->mutable_fields())["refund"];
   for (const char* type : {"default", "reject"}) EXPECT_EQ(Process(type, payload), "");
@@ -130,15 +129,19 @@ TEST(EncodeJsonTest, NamesAFieldWithNan) {
   EXPECT_EQ(EncodeJson({{"amount", NAN}}).status().message(), "payload/amount: JSON has no NaN or infinity");
 }
 
-TEST(WarningFilterTest, LimitsRepetitionsAndSubjects) {
-  WarningFilter filter("off, some:a:b");
-  EXPECT_FALSE(filter.Admit("off", "x", {}));
-  EXPECT_FALSE(filter.Admit("some", "a:b", {}));
-  size_t admitted = 0;
-  for (int i = 0; i < 1'100; ++i) admitted += filter.Admit("some", std::to_string(i), {}) ? 1 : 0;
-  EXPECT_EQ(admitted, WarningFilter::kMaxSubjects + 1);
-  EXPECT_FALSE(filter.Admit("some", "0", absl::Minutes(59)));
-  EXPECT_TRUE(filter.Admit("some", "0", absl::Hours(1)));
+// In a new process, because the environment is read once.
+TEST(WarningDeathTest, EachSubjectIsLoggedOnceUnlessItIsIgnored) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  const auto warn = [] {
+    setenv("PENSTOCK_IGNORE_WARNINGS", "off, some:a:b", 1);
+    SetLogLevel(LogLevel::kInfo);
+    SetLogSink([](const LogEntry& entry) { std::fputs(std::string(entry.message).c_str(), stderr); });
+    const bool accepted = IgnoreWarning("some", "by-call").ok();
+    LogWarning("test", "off", "x", "off");
+    for (const char* subject : {"x", "a:b", "by-call", "x", "y"}) LogWarning("test", "some", subject, subject);
+    std::_Exit(accepted ? 0 : 1);
+  };
+  EXPECT_EXIT(warn(), ::testing::ExitedWithCode(0), ::testing::Eq("x [warning some]y [warning some]"));
 }
 
 }  // namespace penstock::hazards_test

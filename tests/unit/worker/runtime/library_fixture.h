@@ -12,7 +12,6 @@
 #include "common/clock.h"
 #include "common/log_sink.h"
 #include "common/mutex.h"
-#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "worker/worker.h"
@@ -61,7 +60,6 @@ inline Outcome Succeed(TaskContext&, std::string_view) { return Outcome::Done();
 class LibraryTest : public ::testing::Test {
  protected:
   LibraryTest() {
-    ResetWarningsForTest();
     SetLogLevel(LogLevel::kInfo);
     SetLogSink([this](const LogEntry& entry) { log_.Add(std::string(entry.message)); });
   }

@@ -34,6 +34,7 @@ class OutputStore : public Executor::Observer, public Transport {
     return response;
   }
   absl::StatusOr<v1::ReportCostResponse> ReportCost(const v1::ReportCostRequest& request, std::stop_token) override {
+    RETURN_IF_ERROR(cost_status);
     tokens.at(request.fencing_token()) = request.costs().at("tokens");
     return v1::ReportCostResponse();
   }
@@ -42,7 +43,7 @@ class OutputStore : public Executor::Observer, public Transport {
   Sender* output_sender() override { return &sender; }
   CostReporter* cost_reporter() override { return &reporter; }
   void OnProgress(TaskId, uint64_t, double, std::string) override {}
-  void OnLog(TaskId, uint64_t, std::string) override {}
+  void OnLog(TaskId, uint64_t token, std::string line) override { logs.at(token) += line; }
   absl::Status OnCheckpoint(TaskId, uint64_t, std::string, const FollowUpPrefix&) override { return absl::OkStatus(); }
   std::vector<bool> OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) override {
     for (const Executor::Ended& run : ended) outcomes.at(run.token).set_value(run.outcome.kind());
@@ -52,9 +53,11 @@ class OutputStore : public Executor::Observer, public Transport {
   static constexpr size_t kRuns = 4;
   std::function<absl::Status(const std::stop_token&)> before_emit;
   v1::OutputBatchResult::Failure failure = v1::OutputBatchResult::FAILURE_UNSPECIFIED;
+  absl::Status cost_status;
   std::atomic<size_t> message_limit = 64 << 10;
   // By fencing token. Read them after the run's outcome.
   std::array<std::vector<v1::OutputWrite>, kRuns> writes;
+  std::array<std::string, kRuns> logs;
   std::array<uint64_t, kRuns> tokens = {};
   std::array<std::promise<Outcome::Kind>, kRuns> outcomes;
   Sender sender{*this};
@@ -165,6 +168,13 @@ TEST_F(OutputThreadsTest, ItemAboveAShrunkenMessageLimitRejectsTheTask) {
   };
   Start([](TaskContext& context) { return context.Emit(std::string(8 << 10, 'x')); });
   EXPECT_EQ(AwaitOutcome(), Outcome::Kind::kReject);
+}
+
+TEST_F(OutputThreadsTest, ARejectedCostReportIsLoggedAndTheTaskCompletes) {
+  store_->cost_status = absl::InvalidArgumentError("too many units");
+  Start([](TaskContext& context) { return context.ReportCost("tokens", 2); });
+  EXPECT_EQ(AwaitOutcome(), Outcome::Kind::kDone);
+  EXPECT_EQ(store_->logs[0], "a cost report failed, so throttles keep the earlier amount: too many units");
 }
 
 TEST_F(OutputThreadsTest, UnsentCheckpointsReplaceEachOther) {

@@ -8,7 +8,6 @@
 #include "client/client.h"
 #include "common/clock.h"
 #include "common/status.h"
-#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "worker/worker.h"
@@ -32,8 +31,6 @@ inline absl::Status NoCourier() { return absl::UnavailableError("no courier"); }
 
 class DurableStepsTest : public ::testing::Test {
  protected:
-  DurableStepsTest() { ResetWarningsForTest(); }
-
   void Start(const std::function<absl::Status(TaskContext&)>& handler) {
     worker_.RegisterRaw("flow", [this, handler](TaskContext& context, std::string_view) {
       ++runs_;

@@ -2,7 +2,6 @@
 
 #include <stdexcept>
 
-#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "tests/unit/worker/testing/fixture.h"
 
