@@ -12,6 +12,8 @@ namespace penstock::relay::kafka {
 namespace {
 
 constexpr size_t kRecordsMax = 4'096;
+// Limits the memory of keys and headers, which kQueueBytes omits. A full queue must yield a full batch.
+constexpr size_t kQueueRecords = 2 * kRecordsMax;
 
 }  // namespace
 
@@ -26,21 +28,22 @@ Consumer::~Consumer() {
 absl::Status Consumer::Open(const std::string& group) {
   group_ = group;
   Properties defaults = {{"check.crcs", "true"},
+                         {"fetch.max.bytes", std::to_string(kFetchBytes)},
                          {"fetch.wait.max.ms", "100"},
-                         {"queued.max.messages.kbytes", std::to_string(Prefetch::kQueueBytes >> 10)},
+                         {"queued.max.messages.kbytes", std::to_string(kQueueBytes >> 10U)},
+                         {"queued.min.messages", std::to_string(kQueueRecords)},
                          {"session.timeout.ms", "10000"}};
   if (HasFetchQueueBackoff()) defaults["fetch.queue.backoff.ms"] = "10";
   // librdkafka requires fetch.max.bytes >= message.max.bytes, which a consumer does not otherwise need.
-  if (options_.kafka.properties.contains("fetch.max.bytes")) defaults["message.max.bytes"] = "1000";
   const Properties overrides = {{"auto.offset.reset", "error"},
                                 {"enable.auto.commit", "false"},
                                 {"enable.auto.offset.store", "false"},
                                 {"enable.partition.eof", "true"},
                                 {"group.id", group},
+                                {"message.max.bytes", "1000"},
                                 {"partition.assignment.strategy", "range"}};
   ASSIGN_OR_RETURN(Owned<rd_kafka_conf_t> conf, MakeConf(options_.kafka, defaults, overrides));
   session_timeout_ = absl::Milliseconds(std::stoi(GetProperty(conf.get(), "session.timeout.ms")));
-  RETURN_IF_ERROR(Check(prefetch_.Install(conf.get())));
   RETURN_IF_ERROR(handle_.Open(RD_KAFKA_CONSUMER, std::move(conf), std::bind_front(&Consumer::Rebalance, this)));
   return Check(rd_kafka_poll_set_consumer(handle_.get()));
 }
@@ -93,7 +96,6 @@ absl::StatusOr<Batch> Consumer::Poll() {
       if (batch.full) backlogged_partition_ = record->partition;
     }
   }
-  prefetch_.CountConsumed(handle_.get(), batch.records.size(), bytes);
   RETURN_IF_ERROR(Check(rebalance_error_));
   if (std::exchange(rebalanced_, false)) batch.needs_seek = true;
   return batch;

@@ -11,7 +11,6 @@
 #include "worker/relay/kafka/group.h"
 #include "worker/relay/kafka/handle.h"
 #include "worker/relay/kafka/positions.h"
-#include "worker/relay/kafka/prefetch.h"
 #include "worker/relay/messages/message.h"
 
 namespace penstock::relay::kafka {
@@ -35,7 +34,7 @@ struct Batch {
 // A member of a consumer group. The group only assigns partitions: nothing is fetched until Seek supplies the offsets.
 class Consumer {
  public:
-  explicit Consumer(const SourceOptions& options) : options_(options), prefetch_(options.kafka.properties) {}
+  explicit Consumer(const SourceOptions& options) : options_(options) {}
   ~Consumer();
 
   absl::Status Open(const std::string& group);
@@ -70,7 +69,6 @@ class Consumer {
   bool rebalanced_ = false;
   rd_kafka_resp_err_t rebalance_error_ = RD_KAFKA_RESP_ERR_NO_ERROR;
   int32_t backlogged_partition_ = -1;  // ended the previous batch, if that was full
-  Prefetch prefetch_;
   Handle handle_;
 };
 

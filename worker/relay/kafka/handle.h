@@ -3,6 +3,7 @@
 
 #include <librdkafka/rdkafka.h>
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -17,6 +18,11 @@
 namespace penstock::relay::kafka {
 
 inline constexpr int kRequestTimeoutMs = 5'000;
+// Counts compressed bytes. librdkafka decompresses a whole response at once, and zstd can expand it 4,000 times.
+// Kafka returns at least one record batch, whatever its size.
+inline constexpr size_t kFetchBytes = size_t{8} << 10U;
+// A consumer stops fetching when the values of its prefetched records reach this size.
+inline constexpr size_t kQueueBytes = size_t{8} << 20U;
 
 inline bool HasFetchQueueBackoff() { return rd_kafka_version() >= 0x020200ff; }
 

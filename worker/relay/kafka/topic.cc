@@ -17,14 +17,20 @@ constexpr absl::Duration kReadTimeout = absl::Seconds(10);
 
 absl::Status Topic::Open(const TopicOptions& options) {
   name_ = options.topic;
-  // Kafka returns the first record batch whatever its size. message.max.bytes must not exceed a user's fetch.max.bytes.
-  Properties overrides = {
-      {"auto.offset.reset", "error"},         {"enable.auto.commit", "false"}, {"enable.auto.offset.store", "false"},
-      {"enable.partition.eof", "true"},       {"fetch.min.bytes", "1"},        {"fetch.wait.max.ms", "0"},
-      {"max.partition.fetch.bytes", "16384"}, {"message.max.bytes", "1000"},   {"queued.max.messages.kbytes", "1024"}};
+  // Kafka returns the first record batch whatever its size. message.max.bytes must not exceed fetch.max.bytes.
+  Properties overrides = {{"auto.offset.reset", "error"},
+                          {"enable.auto.commit", "false"},
+                          {"enable.auto.offset.store", "false"},
+                          {"enable.partition.eof", "true"},
+                          {"fetch.max.bytes", std::to_string(kFetchBytes)},
+                          {"fetch.min.bytes", "1"},
+                          {"fetch.wait.max.ms", "0"},
+                          {"max.partition.fetch.bytes", "16384"},
+                          {"message.max.bytes", "1000"},
+                          {"queued.max.messages.kbytes", "1024"},
+                          {"queued.min.messages", "1000"}};
   if (HasFetchQueueBackoff()) overrides["fetch.queue.backoff.ms"] = "10";
   ASSIGN_OR_RETURN(Owned<rd_kafka_conf_t> conf, MakeConf(options, {}, overrides));
-  RETURN_IF_ERROR(handle_.Check(prefetch_.Install(conf.get()), "create a Kafka client"));
   RETURN_IF_ERROR(handle_.Open(RD_KAFKA_CONSUMER, std::move(conf)));
   topic_.reset(rd_kafka_topic_new(handle_.get(), name_.c_str(), nullptr));
   if (topic_ == nullptr) return Check(rd_kafka_last_error());
@@ -127,12 +133,7 @@ absl::Status Topic::ReceiveFirst(rd_kafka_queue_t* queue, Offsets* fetching, Pos
     record.reset(rd_kafka_consume_queue(queue, 250));
   }
   std::set<int32_t> responded;
-  // The later records are read only to tell Prefetch how far the response has expanded.
-  size_t records = 0;
-  size_t bytes = 0;
   for (size_t left = rd_kafka_queue_length(queue); record != nullptr; --left) {
-    ++records;
-    bytes += record->len + record->key_len;
     const bool first = fetching->contains(record->partition) && responded.insert(record->partition).second;
     if (first && record->err != RD_KAFKA_RESP_ERR__PARTITION_EOF) {
       RETURN_IF_ERROR(Check(record->err));
@@ -141,7 +142,6 @@ absl::Status Topic::ReceiveFirst(rd_kafka_queue_t* queue, Offsets* fetching, Pos
     if (left == 0) break;
     record.reset(rd_kafka_consume_queue(queue, 0));
   }
-  prefetch_.CountConsumed(handle_.get(), records, bytes);
   for (const int32_t partition : responded) {
     fetching->erase(partition);
     if (rd_kafka_consume_stop(topic_.get(), partition) != 0) return Check(rd_kafka_last_error());

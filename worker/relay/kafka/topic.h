@@ -7,7 +7,6 @@
 #include "absl/status/statusor.h"
 #include "worker/relay/kafka/handle.h"
 #include "worker/relay/kafka/positions.h"
-#include "worker/relay/kafka/prefetch.h"
 
 namespace penstock::relay::kafka {
 
@@ -43,7 +42,6 @@ class Topic {
 
   std::string name_;
   std::string identity_;
-  Prefetch prefetch_{Properties()};
   Handle handle_;
   Owned<rd_kafka_topic_t> topic_;
 };

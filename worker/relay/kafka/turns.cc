@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "worker/relay/kafka/prefetch.h"
+#include "worker/relay/kafka/handle.h"
 
 namespace penstock::relay::kafka {
 
@@ -14,7 +14,7 @@ void Turns::CountRecord(int32_t partition, size_t bytes) {
 
 void Turns::SetBacklog(Ends backlog) {
   // A change of turns discards the prefetched records, so it must be rare.
-  if (bytes_ >= 2 * Prefetch::kQueueBytes) backlog_ = std::move(backlog);
+  if (bytes_ >= 2 * kQueueBytes) backlog_ = std::move(backlog);
 }
 
 std::optional<Positions> Turns::Next(const Positions& positions) {

@@ -240,12 +240,12 @@ class Topic(kafka_positions_case.PositionsCase):
                 self.assertLess(relay.peak_mib(), 100)
                 relay.stop()
 
-    def test_fetches_grow_for_a_backlog_of_small_batches(self) -> None:
+    def test_records_may_be_larger_than_a_fetch(self) -> None:
         self.on_disk()
-        self.server.produce(self.name, (os.urandom(1000) for _ in range(10_000)), batch=5)
-        relay = self.relay(self.source({"properties": {"debug": "protocol"}}), log={"level": "debug"})
-        relay.await_metric("enqueued_total", 10_000)
-        self.assertRegex(relay.log, r"Received FetchResponse \(v\d+, \d{6} bytes")
+        bodies = [os.urandom(500_000) for _ in range(3)]
+        self.send(*bodies)
+        self.relay(self.source({"properties": {"message.max.bytes": 1_000_000}}))
+        self.expect(*bodies)
 
     def test_a_configured_fetch_size_applies(self) -> None:
         self.on_disk()
