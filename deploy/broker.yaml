@@ -540,8 +540,7 @@ cluster:
   address: ""
 
   # Forward the streams of producers and workers to the leader instead of redirecting them. Set it
-  # if clients reach the brokers only through a load balancer. Older client libraries need it there,
-  # and current ones connect sooner.
+  # if clients reach the brokers only through a load balancer, so that they connect sooner.
   always_forward: false
 
   # Host name or address advertised to brokers and clients; empty: the listen address, or for

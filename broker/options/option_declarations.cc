@@ -436,8 +436,7 @@ void DeclareCluster(ClusterOptions* o, OptionSet* set) {
             &o->address);
   set->Bool({"cluster.always_forward",
              "Forward the streams of producers and workers to the leader instead of redirecting them.",
-             "Set it if clients reach the brokers only through a load balancer. Older client libraries need it there, "
-             "and current ones connect sooner."},
+             "Set it if clients reach the brokers only through a load balancer, so that they connect sooner."},
             &o->always_forward);
   set->Text({"cluster.host",
              "Host name or address advertised to brokers and clients; empty: the listen address, or for 0.0.0.0 the "
