@@ -44,17 +44,6 @@ bool IsOfLeader(const ClusterRecord& record, const Listing& listing) {
   return leader != nullptr && leader->name == listing.broker;
 }
 
-// During a rolling upgrade, the backups that an older leader creates must remain reachable.
-absl::Status RedirectToOlderLeader(const ClusterRecord& record, const std::vector<Listing>& listings) {
-  for (const Listing& listing : listings) {
-    if (IsOfLeader(record, listing) && absl::IsUnimplemented(listing.response.status())) {
-      return NotLeader("the leader runs an older version, and serves its backups itself",
-                       record.CardOf(record.leader)->endpoint);
-    }
-  }
-  return absl::OkStatus();
-}
-
 }  // namespace
 
 ClusterBackups::ClusterBackups(const ClusterOptions& options, const DataDir& data, uint8_t partition,
@@ -365,8 +354,7 @@ void ClusterBackups::CreateComplete(std::string folder, std::string label, uint3
 void ClusterBackups::List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) {
   Post([this, request, done = std::move(done)](const absl::StatusOr<ClusterRecord>& record) {
     if (!record.ok()) return done(record.status());
-    Gather(*record, request, [record, request, done](const std::vector<Listing>& listings) {
-      if (const absl::Status redirect = RedirectToOlderLeader(*record, listings); !redirect.ok()) return done(redirect);
+    Gather(*record, request, [request, done](const std::vector<Listing>& listings) {
       const absl::Status& first = listings.front().response.status();
       request.broker().empty() || first.ok() ? done(MergeListings(listings)) : done(first);
     });
@@ -390,7 +378,6 @@ void ClusterBackups::SendToHolder(const Request& request, const PeerRequest& ope
     v1::ListBackupsRequest list;
     list.set_folder(request.folder());
     Gather(*record, list, [record, request, deletes, send, done](std::vector<Listing> listings) {
-      if (const absl::Status redirect = RedirectToOlderLeader(*record, listings); !redirect.ok()) return done(redirect);
       // In a shared directory the leader is chosen, since a new or corrupt replica cannot prove that it is an owner.
       std::stable_partition(listings.begin(), listings.end(),
                             [&](const Listing& one) { return IsOfLeader(*record, one); });

@@ -75,9 +75,6 @@ absl::StatusOr<Applied> CompleteBackup::CatchUp(const BackupKeeper::Replica& rep
     if (first().stopping()) return absl::UnavailableError("the broker is stopping");
     const Applied local = replica.keeper->LastCommit().value_or(Applied());
     if (!target.ok() || target->epoch != local.epoch) target = replica.leader_commit();
-    if (absl::IsUnimplemented(target.status())) {
-      return absl::UnimplementedError("its leader is too old for complete backups; finish the upgrade");
-    }
     if (absl::IsFailedPrecondition(target.status())) break;
     if (target.ok() && target->epoch == local.epoch && target->sequence <= local.sequence) return local;
     absl::SleepFor(kCatchUpInterval);

@@ -39,11 +39,7 @@ void PeerClient::Send(const std::string& address, PeerRequest request, absl::Dur
   }
   if (channel == nullptr) return done(absl::UnavailableError("the broker is stopping"));
   const auto on_end = [this, weak = std::weak_ptr(call), done = std::move(done)](const grpc::Status& status) {
-    if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
-      done(absl::UnimplementedError("its version does not share backups with other brokers; upgrade it"));
-    } else {
-      status.ok() ? done(weak.lock()->response) : done(FromGrpc(status));
-    }
+    status.ok() ? done(weak.lock()->response) : done(FromGrpc(status));
     MutexLock lock(mu_);
     pending_.erase(weak.lock());
     ended_.SignalAll();

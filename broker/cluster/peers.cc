@@ -49,7 +49,6 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   peer.compaction = report.has_compaction() ? std::optional(report.compaction()) : std::nullopt;
   peer.short_of_space = report.short_of_space();
   peer.recently_short = report.short_of_space() || report.recently_short();
-  peer.supports_drain = report.supports_drain();
   peer.stopping = std::count(peer.warnings.begin(), peer.warnings.end(), kStoppingWarning) > 0;
   peer.clock_ahead = report.wall_micros() - wall;
   replica_.OnStaleEpoch(report.stale_epoch(), now);

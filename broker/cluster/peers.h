@@ -33,7 +33,6 @@ class Peers {
     bool short_of_space = false;
     bool recently_short = false;  // also while it is short
     bool outdated = false;        // its format is too old to lead after this broker
-    bool supports_drain = false;
     bool stopping = false;
     Span clock_ahead = 0;
     // Its latest commit was the newest at `level_at`. That is only an estimate until it has `caught_up` on this stream.

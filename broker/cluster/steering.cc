@@ -356,10 +356,6 @@ absl::Status Steering::CheckDrain(const v1::DrainBrokerRequest& request, Span no
   bool has_other = false;
   for (const BrokerCard& card : record.brokers) {
     has_other |= card.name != request.broker() && !record.drained.contains(card.name);
-    if (const Peers::Peer* const peer = parts_.peers.Find(card.id, now); peer != nullptr && !peer->supports_drain) {
-      return absl::FailedPreconditionError(
-          fmt::format("broker {} runs an older version, which would discard the drain; upgrade it first", card.name));
-    }
   }
   if (has_other) return absl::OkStatus();
   return absl::FailedPreconditionError(

@@ -11,13 +11,11 @@
 #include "broker/api/outbound/memory.h"
 #include "broker/api/own_call.h"
 #include "broker/api/sign_out/revocation.h"
-#include "broker/api/tasks/task_filter.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
-#include "penstock/v1/workflow_service.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -49,32 +47,6 @@ class Abandonment {
   bool gone_ ABSL_GUARDED_BY(mu_) = false;
   std::function<void()> stop_ ABSL_GUARDED_BY(mu_);
 };
-
-bool HasWorkflowFilter(const Message& request) {
-  const google::protobuf::Descriptor* const type = request.GetDescriptor();
-  if (type == v1::ListTasksRequest::descriptor()) {
-    return FiltersByWorkflow(static_cast<const v1::ListTasksRequest&>(request).filter());
-  }
-  return type == v1::StartBulkJobRequest::descriptor() &&
-         FiltersByWorkflow(static_cast<const v1::StartBulkJobRequest&>(request).spec().filter());
-}
-
-// An older leader would ignore the filter's conditions and act on every task, so an empty request probes it first.
-void ForwardIfLeaderHasWorkflows(Forwarder& forwarder, const std::string& leader, const Caller& caller,
-                                 const Message& request, Message* response, Call& call) {
-  const auto probed = std::make_shared<v1::GetWorkflowResponse>();
-  const auto forward = [&forwarder, leader, caller, &request, response, &call, probed](const absl::Status& status) {
-    if (absl::IsUnimplemented(status)) {
-      return call.End(absl::UnimplementedError(
-          "the leader's version does not support the filters parent and workflows; finish the upgrade first"));
-    }
-    if (!status.ok() && !absl::IsInvalidArgument(status)) return call.End(status);
-    forwarder.Ask(leader, MethodFor(request), request, caller, call.Patience(), response,
-                  [&call](const absl::Status& result) { call.End(result); });
-  };
-  const Message& probe = v1::GetWorkflowRequest::default_instance();
-  forwarder.Ask(leader, MethodFor(probe), probe, caller, call.Patience(), probed.get(), forward);
-}
 
 }  // namespace
 
@@ -224,8 +196,6 @@ void PartitionRouter::RunIn(uint8_t partition, const Method& method, const Messa
   Caller caller = call.caller();
   const std::string leader = LeaderFor(method, partition, &caller);
   if (leader.empty()) return RunHere(method, api(partition), request, response, call);
-  if (HasWorkflowFilter(request))
-    return ForwardIfLeaderHasWorkflows(forwarder_, leader, caller, request, response, call);
   const auto abandonment = std::make_shared<Abandonment>();
   // A wait would keep its place among the leader's watchers. No wait lasts for so long, and other calls end soon.
   if (method.long_poll) {

@@ -55,10 +55,7 @@ absl::StatusOr<PartitionCalls> ParseDemandQuery(const HttpQuery& query, const Pl
 
 HttpReply DemandError(const absl::Status& status) {
   if (absl::IsInvalidArgument(status)) return {400, fmt::format("400: {}\n", ToStd(status.message()))};
-  const std::string_view reason = absl::IsUnimplemented(status)
-                                      ? "the leader's version cannot count it; upgrade the leader"
-                                      : ToStd(status.message());
-  return {503, fmt::format("503: the demand is unknown: {}\n", reason)};
+  return {503, fmt::format("503: the demand is unknown: {}\n", ToStd(status.message()))};
 }
 
 HttpReply SumOf(const PartitionCalls& calls) {

@@ -15,9 +15,7 @@ namespace penstock::broker::web {
 namespace {
 
 constexpr std::string_view kCookiePrefix = "penstock_";
-// Brokers that do not check revocations sign with the legacy purpose, so they reject the cookies of this version.
 constexpr std::string_view kCookiePurpose = "revocable sign-in";
-constexpr std::string_view kLegacyCookiePurpose = "sign-in";
 constexpr std::string_view kOidcCookiePurpose = "oidc session";
 constexpr absl::Duration kCookieLifetime = kSessionLifetimeMax;
 
@@ -35,7 +33,7 @@ std::string FormatCookie(const std::string& name, const std::string& value, absl
 }
 
 std::optional<Credentials> UnsealCookie(const Api& api, std::string_view value) {
-  for (const std::string_view purpose : {kCookiePurpose, kOidcCookiePurpose, kLegacyCookiePurpose}) {
+  for (const std::string_view purpose : {kCookiePurpose, kOidcCookiePurpose}) {
     const std::optional<std::string> text = api.signing_key.Unseal(purpose, value);
     if (!text) continue;
     Decoder decoder(*text);

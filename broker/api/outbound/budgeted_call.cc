@@ -93,11 +93,7 @@ class BudgetedCall final : public Call {
                           [this](const auto& entry) { return entry.has_task() && ExpiresSoon(api_, entry.task()); });
     }
     if (!is_poll()) return !method_.changes && !method_.long_poll;
-    if (api_.router == nullptr) return false;
-    // Older leaders omit has_steps when they return the same leases again.
-    const auto* leased = MessageAs<v1::LeaseResponse>(&response_);
-    return leased == nullptr || std::none_of(leased->deliveries().begin(), leased->deliveries().end(),
-                                             [](const v1::Delivery& delivery) { return delivery.has_steps(); });
+    return api_.router != nullptr;
   }
 
   Message* MutableRequest() {

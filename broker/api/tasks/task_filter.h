@@ -16,9 +16,6 @@
 
 namespace penstock::broker {
 
-// Whether the filter has conditions that brokers without workflows would ignore.
-inline bool FiltersByWorkflow(const v1::TaskFilter& filter) { return filter.workflows() || !filter.parent().empty(); }
-
 // Lists and filters use the unique key that a moved or dead-lettered task had.
 void ShowFormerUniqueKey(v1::Task* task);
 

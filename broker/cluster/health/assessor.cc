@@ -139,11 +139,6 @@ void Assessor::AddReports(const std::string& own_settings, Span now, v1::Cluster
   for (const std::string& problem : etcd_problems_) reporters[problem].push_back(parts_.card.name);
   for (const auto& [id, report] : reports_) {
     const std::string& name = report.card().name();
-    if (report.settings().empty()) {
-      cluster->add_notices(
-          fmt::format("broker {} runs an older version, so its settings and its access to etcd are not checked", name));
-      continue;
-    }
     settings[name] = report.settings();
     for (const std::string& problem : report.etcd_problems()) reporters[problem].push_back(name);
   }
@@ -165,17 +160,11 @@ void Assessor::AddReports(const std::string& own_settings, Span now, v1::Cluster
 
 void Assessor::AddLeadersAssessment(Span now, v1::Cluster* cluster) {
   const ClusterRecord& record = parts_.replica.watch().found();
-  const bool is_new_leader = std::exchange(followed_epoch_, record.epoch) != record.epoch;
-  if (is_new_leader || !parts_.uplink.Silence(kSecond, now).empty()) following_since_ = now;
   if (assessment_.epoch() == record.epoch && now - received_at_ < kStaleAfter) {
     const std::string own = fmt::format("broker {}: ", parts_.card.name);
     for (const std::string& problem : assessment_.problems()) {
       if (!problem.starts_with(own) || !HasProblem(*cluster, problem.substr(own.size()))) AddProblem(problem, cluster);
     }
-  } else if (now - following_since_ >= kStaleAfter && assessment_.epoch() != record.epoch &&
-             AnotherLeads(parts_, now)) {
-    cluster->add_notices(fmt::format(
-        "the leader {} runs an older version, so this view covers only this broker and etcd", cluster->leader()));
   } else if (cluster->problems().empty()) {
     cluster->add_problems(
         fmt::format("the leader {} has not reported its status to this broker. If this persists, check the network",
@@ -198,8 +187,7 @@ void Assessor::OnAssessment(const wire::FromLeader::Assessment& assessment, Span
 
 std::optional<wire::FromLeader> Assessor::OnReport(const wire::FromFollower::Report& report) {
   reports_[BrokerId(report.card().id())] = report;
-  // An older follower would take the reply for a withdrawn verdict.
-  if (parts_.replica.led_epoch() == 0 || report.settings().empty()) return std::nullopt;
+  if (parts_.replica.led_epoch() == 0) return std::nullopt;
   wire::FromLeader reply;
   *reply.mutable_assessment() = assessment_;
   return reply;

@@ -59,8 +59,6 @@ class Assessor {
   uint64_t misplaced_epoch_ = 0;
   Span misplaced_at_ = 0;
   Span received_at_ = 0;
-  uint64_t followed_epoch_ = 0;
-  Span following_since_ = 0;  // its leader has been heard without a gap since then
 };
 
 // `view`, with a problem added if the member's thread has stopped updating it.

@@ -29,10 +29,9 @@ constexpr char kHeartbeat[] = ":\n";
 
 absl::Status LinkExpiredError() { return absl::PermissionDeniedError("this link has expired"); }
 
-// Unimplemented comes from an older leader during an upgrade.
 bool IsTransient(const absl::Status& status) {
   return absl::IsUnavailable(status) || absl::IsResourceExhausted(status) || absl::IsDeadlineExceeded(status) ||
-         absl::IsCancelled(status) || absl::IsUnimplemented(status);
+         absl::IsCancelled(status);
 }
 
 // The holder of a link learns nothing about the broker.
