@@ -4,8 +4,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/statusor.h"
-
 namespace penstock::broker {
 
 // Keeps the ports of a server that stops and restarts. The kernel does not assign a bound port to other sockets, but a
@@ -22,9 +20,6 @@ class PortReservations {
   std::string Reserve(const std::string& address);
 
  private:
-  // Binds one port on every address of the host.
-  absl::StatusOr<int> BindFreePort(const std::string& host);
-
   std::vector<int> sockets_;
 };
 

@@ -1,8 +1,12 @@
 #ifndef PENSTOCK_COMMON_HTTP_LISTEN_ADDRESS_H_
 #define PENSTOCK_COMMON_HTTP_LISTEN_ADDRESS_H_
 
+#include <sys/socket.h>
+
+#include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/status/statusor.h"
 
@@ -19,6 +23,17 @@ struct ListenAddress {
 
 // InvalidArgument says what would be valid.
 absl::StatusOr<ListenAddress> ParseListenAddress(std::string_view text);
+
+enum class BindMode : uint8_t { kReserve, kListen, kListenOnFirst };
+
+struct BoundSocket {
+  int fd = -1;  // non-blocking; the caller closes it
+  sockaddr_storage address{};
+};
+
+// Binds TCP sockets to one port on the addresses of `host`, and returns at least one. Port "0" picks a free port.
+// InvalidArgument if the host or port cannot be resolved, Unavailable if an address cannot be bound.
+absl::StatusOr<std::vector<BoundSocket>> BindHost(const std::string& host, const std::string& port, BindMode mode);
 
 }  // namespace penstock
 

@@ -1,13 +1,11 @@
 #include "common/http/metrics_server.h"
 
 #include <microhttpd.h>
-#include <netdb.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <cstring>
 #include <deque>
 #include <future>
@@ -33,7 +31,6 @@ namespace {
 constexpr char kText[] = "text/plain; charset=utf-8";
 constexpr char kMethods[] = "GET, HEAD, OPTIONS";
 constexpr size_t kBlockingRequestsMax = 8;
-constexpr int kBacklog = 1'024;
 constexpr size_t kRequestBytesMax = 16 << 10;  // with what the library needs to answer it
 
 struct Answer {
@@ -51,38 +48,10 @@ Answer AnswerOf(HttpReply reply) {
   return {reply.status, reply.content_type, std::make_shared<const std::string>(std::move(reply.body))};
 }
 
-// The library opens sockets, too, but does not say why it could not.
-absl::StatusOr<int> ListenOn(const ListenAddress& address) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV;
-  addrinfo* found = nullptr;
-  const int failure = getaddrinfo(address.host.c_str(), std::to_string(address.port).c_str(), &hints, &found);
-  if (failure != 0) {
-    return absl::UnavailableError(
-        fmt::format("cannot listen on {}:{}: {}", address.host, address.port, gai_strerror(failure)));
-  }
-  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> addresses(found, freeaddrinfo);
-  int error = 0;
-  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
-    const int fd = socket(each->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    const int yes = 1;
-    // Not SO_REUSEPORT: with it two brokers could share a port unnoticed.
-    if (fd >= 0) setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
-    if (fd >= 0 && bind(fd, each->ai_addr, each->ai_addrlen) == 0 && listen(fd, kBacklog) == 0) return fd;
-    error = errno;
-    if (fd >= 0) close(fd);
-  }
-  return absl::UnavailableError(
-      fmt::format("cannot listen on {}:{}: {}. Stop the process that uses this port, or choose another address",
-                  address.host, address.port, std::strerror(error)));
-}
-
-// `which`: getsockname or getpeername.
-sockaddr_storage AddressOf(int fd, int (*which)(int, sockaddr*, socklen_t*)) {
+sockaddr_storage PeerAddressOf(int fd) {
   sockaddr_storage address{};
   socklen_t size = sizeof(address);
-  which(fd, reinterpret_cast<sockaddr*>(&address), &size);
+  getpeername(fd, reinterpret_cast<sockaddr*>(&address), &size);
   return address;
 }
 
@@ -107,7 +76,7 @@ class Clients {
   // Shuts another down, if there are too many.
   Client* Add(int fd) {
     if (open_ >= connections_max_) MakeRoom();
-    clients_.push_back({.fd = fd, .network = Peer::From(AddressOf(fd, getpeername)).Network(), .since = ++moments_});
+    clients_.push_back({.fd = fd, .network = Peer::From(PeerAddressOf(fd)).Network(), .since = ++moments_});
     ++open_;
     return &clients_.back();
   }
@@ -216,19 +185,21 @@ class MetricsServerImpl : public MetricsServer {
 
   absl::Status Listen() {
     ASSIGN_OR_RETURN(const ListenAddress address, ParseListenAddress(options_.address));
-    const absl::StatusOr<int> fd = ListenOn(address);
-    RETURN_IF_ERROR(fd.status());
-    port_ = Peer::From(AddressOf(*fd, getsockname)).port;
+    // The library opens sockets, too, but does not say why it could not.
+    const auto sockets = BindHost(address.host, std::to_string(address.port), BindMode::kListenOnFirst);
+    if (!sockets.ok()) return absl::UnavailableError(sockets.status().message());
+    const int fd = sockets->front().fd;
+    port_ = Peer::From(sockets->front().address).port;
     // Those that give way are there until the library has looked at them.
     const auto connections = static_cast<unsigned int>(2 * options_.connections_max + 16);
     daemon_ = MHD_start_daemon(MHD_USE_EPOLL_INTERNAL_THREAD | MHD_ALLOW_SUSPEND_RESUME, 0, nullptr, nullptr, Handle,
-                               this, MHD_OPTION_LISTEN_SOCKET, *fd, MHD_OPTION_CONNECTION_LIMIT, connections,
+                               this, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT, connections,
                                MHD_OPTION_CONNECTION_MEMORY_LIMIT, kRequestBytesMax, MHD_OPTION_CONNECTION_TIMEOUT,
                                static_cast<unsigned int>(absl::ToInt64Seconds(options_.idle_time)),
                                MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_NOTIFY_CONNECTION, Connected, this,
                                MHD_OPTION_NOTIFY_COMPLETED, Answered, this, MHD_OPTION_END);
     if (daemon_ == nullptr) {
-      close(*fd);
+      close(fd);
       return absl::UnavailableError("cannot listen: out of threads or file descriptors");
     }
     maker_ = std::thread([this] { MakeMetrics(); });

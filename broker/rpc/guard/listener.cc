@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <linux/tcp.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/eventfd.h>
@@ -17,6 +16,7 @@
 
 #include "absl/time/clock.h"
 #include "common/clock.h"
+#include "common/http/listen_address.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -24,37 +24,12 @@
 namespace penstock::broker {
 namespace {
 
-constexpr int kBacklog = 1'024;
 constexpr absl::Duration kComplainAgain = absl::Seconds(10);
 constexpr absl::Duration kWatchPause = absl::Milliseconds(100);
 // So long may a connection keep the listener while others wait for it.
 constexpr absl::Duration kTakingMax = absl::Seconds(1);
 
 std::string Reason(int error) { return std::generic_category().message(error); }
-
-void SetPort(int port, addrinfo* address) {
-  auto& in = address->ai_family == AF_INET6 ? reinterpret_cast<sockaddr_in6*>(address->ai_addr)->sin6_port
-                                            : reinterpret_cast<sockaddr_in*>(address->ai_addr)->sin_port;
-  in = htons(static_cast<uint16_t>(port));
-}
-
-// 0, or the error. SO_REUSEPORT stays off: a second broker could listen on the same port with it.
-int ListenOn(const addrinfo& address, int* out) {
-  const int fd = socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  if (fd < 0) return errno;
-  const int yes = 1;
-  setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
-  setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
-  const int no = 0;
-  if (address.ai_family == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &no, sizeof(no));
-  if (bind(fd, address.ai_addr, address.ai_addrlen) != 0 || listen(fd, kBacklog) != 0) {
-    const int error = errno;
-    close(fd);
-    return error;
-  }
-  *out = fd;
-  return 0;
-}
 
 }  // namespace
 
@@ -93,35 +68,13 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::Open(const ListenerOptions& 
 }
 
 absl::Status Listener::Bind(const std::string& host, const std::string& port) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_PASSIVE;
-  addrinfo* first = nullptr;
-  const int error = getaddrinfo(host.empty() ? nullptr : host.c_str(), port.c_str(), &hints, &first);
-  if (error != 0) {
-    return absl::InvalidArgumentError(fmt::format("cannot listen on {}:{}: {}", host, port, gai_strerror(error)));
+  ASSIGN_OR_RETURN(const std::vector<BoundSocket> sockets, BindHost(host, port, BindMode::kListen));
+  for (const BoundSocket& bound : sockets) {
+    listening_.push_back(bound.fd);
+    addresses_.push_back(bound.address);
   }
-  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owner(first, freeaddrinfo);
-  int failure = 0;
-  for (addrinfo* address = first; address != nullptr; address = address->ai_next) {
-    if (port_ != 0) SetPort(port_, address);  // a name's addresses have one port
-    int fd = -1;
-    if (const int problem = ListenOn(*address, &fd); problem != 0) {
-      // A machine may resolve a name to an address of a family that it does not have.
-      if (problem != EAFNOSUPPORT && problem != EADDRNOTAVAIL) failure = problem;
-      if (failure == 0 && address->ai_next == nullptr && listening_.empty()) failure = problem;
-      continue;
-    }
-    listening_.push_back(fd);
-    sockaddr_storage& bound = addresses_.emplace_back();
-    socklen_t size = sizeof(bound);
-    getsockname(fd, reinterpret_cast<sockaddr*>(&bound), &size);
-    port_ = Peer::From(bound).port;
-  }
-  if (failure == 0 && !listening_.empty()) return absl::OkStatus();
-  return absl::UnavailableError(
-      fmt::format("cannot listen on {}:{}: {}. Stop the process that uses this port, or choose another address", host,
-                  port, Reason(failure)));
+  port_ = Peer::From(addresses_.front()).port;
+  return absl::OkStatus();
 }
 
 Listener::~Listener() {
