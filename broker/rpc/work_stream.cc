@@ -10,7 +10,6 @@
 #include "broker/api/command_poster.h"
 #include "broker/api/fields.h"
 #include "broker/api/outbound/memory.h"
-#include "broker/api/outbound/sockets.h"
 #include "broker/api/workers/convert_worker.h"
 #include "broker/rpc/eviction_notice.h"
 #include "broker/rpc/message_bytes.h"
@@ -276,8 +275,7 @@ class WorkStream final : public StreamHandler,
     if (!cancel) {
       // gRPC keeps a cancelled write for as long as the socket is full.
       if (caller_.passed_on) return;  // other calls of the cluster share its connection
-      const absl::Status status = outbound::VisitSockets({caller_.peer}, [](auto& socket) { socket.Abort(); });
-      if (!status.ok()) LogFor("rpc").warn("cannot close a stalled connection error=\"{}\"", status.ToString());
+      outbound::BudgetOf(seat_.front(), caller_).Disconnect(caller_.peer);
       return;
     }
     LogFor("rpc").warn(

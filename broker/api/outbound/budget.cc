@@ -68,6 +68,10 @@ bool Budget::HasClosed(const Peer& peer) const {
   return found != closed_until_.end() && ElapsedNow() < found->second;
 }
 
+void Budget::Disconnect(const Peer& peer) {
+  CloseIf({peer}, [](const Socket&) { return true; });
+}
+
 void Budget::Stop() {
   std::thread thread;
   {
@@ -169,8 +173,7 @@ void Budget::Run() {
     }
     for (auto& [granted, reservation] : decided) std::exchange(granted, nullptr)(std::move(reservation));
     if (ElapsedNow() < next_check) continue;
-    const absl::Status status = VisitSockets(FindSuspects(), [this](const Socket& socket) { CloseIfStalled(socket); });
-    if (!status.ok()) LogFor("api").warn("cannot check for stalled connections error=\"{}\"", ToStd(status.message()));
+    CloseIf(FindSuspects(), [this](const Socket& socket) { return IsStalled(socket); });
     next_check = ElapsedNow() + kStallCheckInterval;
   }
 }
@@ -178,7 +181,6 @@ void Budget::Run() {
 std::set<Peer> Budget::FindSuspects() {
   std::set<Peer> suspects;
   MutexLock lock(mu_);
-  std::erase_if(closed_until_, [now = ElapsedNow()](const auto& entry) { return entry.second <= now; });
   size_t small_bytes = 0;
   for (auto& [peer, connection] : connections_) {
     if (connection.sending == 0) continue;
@@ -194,29 +196,44 @@ std::set<Peer> Budget::FindSuspects() {
   return suspects;
 }
 
-void Budget::CloseIfStalled(const Socket& socket) {
+bool Budget::IsStalled(const Socket& socket) {
+  MutexLock lock(mu_);
+  const auto found = connections_.find(socket.peer);
+  if (found == connections_.end() || found->second.sending == 0) return false;
+  Connection& connection = found->second;
+  // HTTP/1.1 has no flow control of its own, so an empty socket means that the broker is behind.
+  const bool waits_for_broker = connection.recipient.http && socket.queued_bytes == 0;
+  if (waits_for_broker || socket.acknowledged_bytes >= connection.acknowledged + kProgressBytes) {
+    connection.acknowledged = socket.acknowledged_bytes;
+    connection.checks_without_progress = 0;
+  }
+  if (connection.checks_without_completion <= 2) connection.acknowledged_at_start = socket.acknowledged_bytes;
+  const uint64_t sent = socket.acknowledged_bytes - connection.acknowledged_at_start;
+  // A connection that has taken far more than it holds is reading only other streams.
+  const bool reads_steadily = sent >= kProgressBytes * static_cast<uint64_t>(connection.checks_without_completion) &&
+                              sent <= 2 * connection.bytes;
+  const bool frozen = ++connection.checks_without_progress > kMaxChecksWithoutProgress && IsScarce();
+  return frozen || (connection.checks_without_completion > kMaxChecksWithoutCompletion && !reads_steadily);
+}
+
+void Budget::CloseIf(const std::set<Peer>& peers, absl::FunctionRef<bool(const Socket&)> is_stalled) {
+  const absl::Status status = VisitSockets(peers, [&](const Socket& socket) {
+    if (is_stalled(socket)) Close(socket);
+  });
+  if (!status.ok()) LogFor("api").warn("cannot check for stalled connections error=\"{}\"", ToStd(status.message()));
+}
+
+void Budget::Close(const Socket& socket) {
   size_t unsent = 0;
   {
     MutexLock lock(mu_);
-    const auto found = connections_.find(socket.peer);
-    if (found == connections_.end() || found->second.sending == 0) return;
-    Connection& connection = found->second;
-    // HTTP/1.1 has no flow control of its own, so an empty socket means that the broker is behind.
-    const bool waits_for_broker = connection.recipient.http && socket.queued_bytes == 0;
-    if (waits_for_broker || socket.acknowledged_bytes >= connection.acknowledged + kProgressBytes) {
-      connection.acknowledged = socket.acknowledged_bytes;
-      connection.checks_without_progress = 0;
-    }
-    if (connection.checks_without_completion <= 2) connection.acknowledged_at_start = socket.acknowledged_bytes;
-    const uint64_t sent = socket.acknowledged_bytes - connection.acknowledged_at_start;
-    // A connection that has taken far more than it holds is reading only other streams.
-    const bool reads_steadily = sent >= kProgressBytes * static_cast<uint64_t>(connection.checks_without_completion) &&
-                                sent <= 2 * connection.bytes;
-    const bool frozen = ++connection.checks_without_progress > kMaxChecksWithoutProgress && IsScarce();
-    if (!frozen && (connection.checks_without_completion <= kMaxChecksWithoutCompletion || reads_steadily)) return;
+    std::erase_if(closed_until_, [now = ElapsedNow()](const auto& entry) { return entry.second <= now; });
     closed_until_[socket.peer] = ElapsedNow() + kRememberClosed;
-    unsent = connection.bytes;
-    FailWaiters(connection, absl::UnavailableError("the client is not reading its responses; reconnect"));
+    if (const auto found = connections_.find(socket.peer); found != connections_.end()) {
+      unsent = found->second.bytes;
+      FailWaiters(found->second, absl::UnavailableError("the client is not reading its responses; reconnect"));
+      WakeThread();
+    }
   }
   LogFor("api").warn("connection closed because the client is not reading responses from={} unsent_bytes={}",
                      socket.peer.HostText(), unsent);

@@ -47,6 +47,8 @@ class Budget : public std::enable_shared_from_this<Budget> {
   std::shared_ptr<Reservation> Charge(const Recipient& recipient, size_t bytes);
   // Whether Charge has used twice the limit.
   bool overdrawn() const;
+  // Closes a connection that the caller has found stalled, and fails its waiters.
+  void Disconnect(const Peer& peer);
   // Whether the budget has just closed this connection, so its client may still be alive.
   bool HasClosed(const Peer& peer) const;
 
@@ -89,7 +91,9 @@ class Budget : public std::enable_shared_from_this<Budget> {
   void WakeThread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Run();
   std::set<Peer> FindSuspects();
-  void CloseIfStalled(const Socket& socket);
+  bool IsStalled(const Socket& socket);
+  void CloseIf(const std::set<Peer>& peers, absl::FunctionRef<bool(const Socket&)> is_stalled);
+  void Close(const Socket& socket);
 
   const size_t limit_;
   mutable Mutex mu_;

@@ -146,6 +146,7 @@ class Deliveries(unittest.TestCase):
         until("the budget is exhausted", lambda: "does not read its deliveries" in self.broker.log())
         self.assertLess(kernel_unsent_bytes(self.broker.grpc_port), 40 * LARGE)
         self.assertEqual(self.enqueue(5, idle=LARGE), idle.run(5))
+        until("a connection is closed", lambda: "connection closed because" in self.broker.log())
 
     @tiers.slow
     def test_small_deliveries_keep_no_large_neighbors_in_memory(self) -> None:
