@@ -64,30 +64,8 @@ absl::Status Checkpointer::LoadCheckpoint(const StoreReader& store, KnownLanes* 
                     fmt::format("piece {} of the checkpoint", pieces++));
   };
   RETURN_IF_ERROR(ScanEach(store, Family::kMeta, context_.keys.First('k'), context_.keys.Past('k'), load));
-  if (!value.ok()) return LoadCutCheckpoint(store, known);
+  if (!value.ok()) return absl::OkStatus();  // no checkpoint has been finished yet
   return known->complete() ? absl::OkStatus() : absl::DataLossError("the last pieces of the checkpoint are missing");
-}
-
-// Formats 1 and 2: one body, cut into chunks.
-absl::Status Checkpointer::LoadCutCheckpoint(const StoreReader& store, KnownLanes* known) {
-  std::string body;
-  uint32_t chunks = 0;
-  const auto load = [&](std::string_view key, std::string_view stored) -> absl::Status {
-    keys_.emplace_back(key);
-    Decoder place(key.substr(2));
-    sequence_ = place.Big64();
-    ASSIGN_OR_RETURN(const std::string_view chunk, OpenValue(key, stored));
-    if (place.Big32() != chunks) {
-      return absl::DataLossError(fmt::format("chunk {} of the checkpoint is missing", chunks));
-    }
-    ++chunks;
-    body += chunk;
-    return absl::OkStatus();
-  };
-  RETURN_IF_ERROR(ScanEach(store, Family::kMeta, context_.keys.First('c'), context_.keys.Past('c'), load));
-  bytes_ = body.size();
-  if (chunks == 0) return absl::OkStatus();
-  return Annotate(ApplyDelta(body, sequence_, NoSegment, known, &context_.state), "checkpoint");
 }
 
 absl::Status Checkpointer::Recover(const StoreReader& store, uint64_t applied) {

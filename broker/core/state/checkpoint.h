@@ -68,7 +68,6 @@ class Checkpointer {
   };
 
   absl::Status LoadCheckpoint(const StoreReader& store, KnownLanes* known);
-  absl::Status LoadCutCheckpoint(const StoreReader& store, KnownLanes* known);
   void Begin();
   void StorePiece();
   void Finish();

@@ -78,6 +78,11 @@ uint32_t UnverifiedId(const std::string& path) {
 absl::Status CheckBackupFormat(const std::string& path, const Fields& fields) {
   const uint64_t min_reader = NumberOf(fields, "min_reader");
   if (min_reader == 0) return absl::DataLossError(fmt::format("{}/BACKUPS is corrupt", path));
+  if (min_reader < kOldestReadableFormat) {
+    return absl::FailedPreconditionError(fmt::format(
+        "the backups in {} have format {}, but this version reads formats {} to {}; restore them with Penstock 0.1.0",
+        path, min_reader, kOldestReadableFormat, kDataFormat));
+  }
   if (min_reader <= kDataFormat) return absl::OkStatus();
   return absl::FailedPreconditionError(
       fmt::format("the backups in {} were written by a newer version of Penstock: they require backup format {}, but "

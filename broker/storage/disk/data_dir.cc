@@ -219,6 +219,11 @@ absl::Status DataDir::ReadFormat() {
                     "reads format {}",
                     path_, min_reader, kDataFormat));
   }
+  if (format < kOldestReadableFormat) {
+    return absl::FailedPreconditionError(fmt::format(
+        "{} has storage format {}, but this version reads formats {} to {}; open it with Penstock 0.1.0 first", path_,
+        format, kOldestReadableFormat, kDataFormat));
+  }
   format_ = format;
   min_reader_ = min_reader;
   instance_ = instance;

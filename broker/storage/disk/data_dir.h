@@ -15,13 +15,13 @@
 namespace penstock::broker {
 
 // The format that this version writes, in data folders and in the backups of them.
-// 2: slots, timers and sections of deltas of changed tasks, unique scopes and limits of queues, which format 1 has not.
 // 3: checkpoints that are stored over many commits.
 // 4: attempts within a TaskRecord, TaskRecords within the history, addresses of the history as differences.
 // 5: isolation bits in the type ids of lanes, leases, TaskRecords and history (broker/model/isolation.h).
 // 6: steps and signals of large journals under their own keys, and the order in which steps ended.
 // 7: unique keys by type and group, only the queue settings that were chosen, and the family of task files.
 inline constexpr uint64_t kDataFormat = 7;
+inline constexpr uint64_t kOldestReadableFormat = 3;
 // The oldest format whose brokers may lead after this one during a rolling upgrade. Older brokers still follow.
 // Raise this with the first change that such a leader would lose or misread, as format 4 would the steps of workflows.
 inline constexpr uint64_t kOldestLeaderFormat = 7;
@@ -31,7 +31,7 @@ class DataDir {
  public:
   // Opens the folder, or makes a new one (mode 0700). One of an older format is raised to this version's: older brokers
   // refuse it from then on. Errors are sentences for the operator: AlreadyExists if another broker uses it,
-  // FailedPrecondition if it is not a Penstock data folder or a newer Penstock wrote it, PermissionDenied,
+  // FailedPrecondition if it is not a Penstock data folder or its format is unsupported, PermissionDenied,
   // InvalidArgument if it cannot be a folder, ResourceExhausted if the disk is full, DataLoss if FORMAT is damaged.
   static absl::StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path);
 

@@ -153,8 +153,8 @@ TEST(GoldenFolders, EveryFormatHasThem) {
     formats.insert(std::filesystem::path(folder).parent_path().filename().string() + " has format " +
                    std::to_string(FormatOf(folder)));
   }
-  EXPECT_THAT(formats, ::testing::IsSupersetOf({"v1 has format 1", "v2 has format 2", "v3 has format 3",
-                                                "v4 has format 4", "v5 has format 5", "v6 has format 6"}));
+  EXPECT_THAT(formats,
+              ::testing::IsSupersetOf({"v3 has format 3", "v4 has format 4", "v5 has format 5", "v6 has format 6"}));
   for (const std::string& format : formats) EXPECT_EQ(format[1], format.back()) << format;
   uint64_t bytes = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(SourcePath("tests/testdata/golden"))) {

@@ -18,7 +18,7 @@ from google.protobuf import json_format
 from google.protobuf.descriptor import FieldDescriptor as Field
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-GOLDEN = ROOT / "tests/testdata/golden/v1/live/db"
+GOLDEN = ROOT / "tests/testdata/golden/v3/live/db"
 OUT = pathlib.Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / "tests/reliability/fuzz/corpus"
 TASK_ID = "0000000000g00"  # the first that a new broker gives
 # The request of every rpc that brokers serve.

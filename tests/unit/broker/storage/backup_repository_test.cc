@@ -131,6 +131,14 @@ TEST_F(BackupRepositoryTest, NewerFormatIsRefusedWithASentence) {
   EXPECT_THAT(std::string(refused.status().message()), HasSubstr("newer version of Penstock"));
 }
 
+TEST_F(BackupRepositoryTest, Format2IsRefused) {
+  Open().reset();
+  WriteFile(path() + "/BACKUPS", "format=2\nmin_reader=2\ninstance=i1\n");
+  const auto refused = BackupRepository::OpenExisting(path());
+  EXPECT_EQ(refused.status().code(), absl::StatusCode::kFailedPrecondition);
+  EXPECT_THAT(std::string(refused.status().message()), HasSubstr("have format 2"));
+}
+
 TEST_F(BackupRepositoryTest, OnlyOneWorksWithTheFolder) {
   auto first = Open();
   EXPECT_EQ(BackupRepository::OpenExisting(path()).status().code(), absl::StatusCode::kUnavailable);

@@ -106,9 +106,20 @@ TEST_F(DataDirTest, FolderOfANewerPenstockIsRefused) {
   }
 }
 
-TEST_F(DataDirTest, FolderOfFormat1IsRaisedByABrokerAndNotByLooking) {
+TEST_F(DataDirTest, FolderOfFormat2IsRefused) {
   std::filesystem::create_directory(path_);
-  const std::string text = "format=1\nmin_reader=1\ninstance=abc\nfeature=x\n";
+  const std::string text = "format=2\nmin_reader=2\ninstance=abc\n";
+  Write(path_ + "/FORMAT", text);
+  for (const absl::Status& status : {OpenError(path_), DataDir::OpenReadOnly(path_, /*damaged_too=*/true).status()}) {
+    EXPECT_TRUE(absl::IsFailedPrecondition(status));
+    EXPECT_THAT(Message(status), HasSubstr("has storage format 2, but this version reads formats 3 to 7"));
+  }
+  EXPECT_EQ(Read(path_ + "/FORMAT"), text);
+}
+
+TEST_F(DataDirTest, FolderOfFormat3IsRaisedByABrokerAndNotByLooking) {
+  std::filesystem::create_directory(path_);
+  const std::string text = "format=3\nmin_reader=3\ninstance=abc\nfeature=x\n";
   Write(path_ + "/FORMAT", text);
   {
     const auto looked = DataDir::OpenReadOnly(path_);
