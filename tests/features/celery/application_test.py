@@ -130,7 +130,7 @@ class Application(CeleryCase):
         )
         with self.assertLogs("penstock.celery") as logs:
             shop.record.delay("x")
-        self.assertRegex("\n".join(logs.output), "options: deadletter_queue\n.*ignores x-message-ttl")
+        self.assertRegex("\n".join(logs.output), "options: deadletter_queue;.*\n.*ignores x-message-ttl")
         self.connect(self.url(), broker_transport_options={"global_keyprefix": "shop"})
         self.assertRaisesRegex(ImproperlyConfigured, "global_keyprefix", shop.record.delay, "x")
         self.connect(self.url(), result_backend="rpc://", result_persistent=True)

@@ -148,7 +148,10 @@ TEST_F(BulkTest, AResubmittedSpecKeepsItsSearchText) {
   EXPECT_EQ(counted->matched, 3);
   spec = counted->spec;
   spec.dry_run = false;
-  EXPECT_TRUE(absl::IsInvalidArgument(client_->Bulk().Start(spec).status()));
+  const auto ended = client_->Bulk().Wait(client_->Bulk().Start(spec).value().id, kLong);
+  ASSERT_TRUE(ended.ok()) << ended.status();
+  EXPECT_EQ(ended->changed, 3);
+  EXPECT_EQ(Count(TaskState::kCancelled), 3);
 }
 
 TEST_F(BulkTest, AFullDiskInTheMiddleLosesNoTaskAndCountsNoneTwice) {
