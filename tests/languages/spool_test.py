@@ -17,6 +17,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+
+from harness.ports import reserved_port
+
 from kit.access import Access
 from kit.broker import Broker
 from kit.caller import Refused
@@ -75,9 +79,8 @@ class SpoolCase(unittest.TestCase):
         return producer
 
     def start_offline(self, prefix: Sequence[str] = (), **options: Any) -> Producer:
-        closed = self.enterContext(socket.socket())
-        closed.bind(("127.0.0.1", 0))
-        return self.start(prefix, endpoint=f"127.0.0.1:{closed.getsockname()[1]}", spool_timeout=0.02, **options)
+        closed = self.enterContext(reserved_port())
+        return self.start(prefix, endpoint=f"127.0.0.1:{closed}", spool_timeout=0.02, **options)
 
     def scratch(self) -> Path:
         return Path(self.enterContext(tempfile.TemporaryDirectory()))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"penstock.internal/penstock"
+	"penstock.internal/penstock/internal/testport"
 )
 
 type ours struct {
@@ -27,10 +27,11 @@ type payload struct {
 }
 
 func startPenstock(program, folder string) (*ours, func(), error) {
-	endpoint, err := freeAddress()
+	endpoint, release, err := testport.Reserve()
 	if err != nil {
 		return nil, nil, err
 	}
+	defer func() { _ = release() }()
 	command := exec.Command(program, "--data-dir", filepath.Join(folder, "penstock"), "--grpc.address", endpoint, "--http.address", "", "--log.level", "warn")
 	command.Stderr = os.Stderr
 	if err := command.Start(); err != nil {
@@ -57,15 +58,6 @@ func end(command *exec.Cmd) {
 	if err := command.Wait(); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", command.Path, err)
 	}
-}
-
-func freeAddress() (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = listener.Close() }()
-	return listener.Addr().String(), nil
 }
 
 func (o *ours) enqueue(ctx context.Context, at time.Time) error {

@@ -17,6 +17,8 @@ import (
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
+
+	"penstock.internal/penstock/internal/testport"
 )
 
 type theirs struct {
@@ -66,10 +68,11 @@ func startPostgres(ctx context.Context, programs, folder string, connections int
 		return nil, nil, fmt.Errorf("initdb: %w\n%s", err, text)
 	}
 	syscall.Sync() // once is quicker than initdb's for each file
-	address, err := freeAddress()
+	address, release, err := testport.Reserve()
 	if err != nil {
 		return nil, nil, err
 	}
+	defer func() { _ = release() }()
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, nil, err

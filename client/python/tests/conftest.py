@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import os
-import socket
 from collections.abc import Iterator
 
 import pytest
+from harness.ports import reserved_port
 
 from penstock import _warnings
 
@@ -15,10 +15,9 @@ pytest_plugins = ["check_plugin", "services", "sites"]
 
 @pytest.fixture
 def refusing_endpoint() -> Iterator[str]:
-    """A port of this test's own that refuses connections: it is bound, and nobody listens."""
-    with socket.socket() as held:
-        held.bind(("127.0.0.1", 0))
-        yield f"127.0.0.1:{held.getsockname()[1]}"
+    """A port of this test's own that refuses connections until the test starts a server on it."""
+    with reserved_port() as port:
+        yield f"127.0.0.1:{port}"
 
 
 @pytest.fixture(autouse=True)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import importlib
 import os
 import shutil
-import socket
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
+from harness.ports import reserved_port
 
 from services import Start, until
 
@@ -40,10 +40,8 @@ def start_site(start: Start, app: Path, directory: Path, web_ports: list[int]) -
     """Returns the URLs of nginx and of the API behind it. `app` is the API's module, next to nginx.conf."""
     api = start(sys.executable, "-m", "uvicorn", f"{app.stem}:app", "--host=127.0.0.1", "--port=0", cwd=app.parent)
     api_url = api.expect(r"running on (http://\S+) ")[1]
-    with socket.socket() as reservation:
-        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reservation.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{reservation.getsockname()[1]}"
+    with reserved_port() as nginx_port:
+        address = f"127.0.0.1:{nginx_port}"
         configuration = app.with_name("nginx.conf").read_text()
         for shipped, own in {
             "server 127.0.0.1:7423;": "".join(f"server 127.0.0.1:{port};" for port in web_ports),

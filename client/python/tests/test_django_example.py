@@ -6,7 +6,6 @@ import asyncio
 import email
 import os
 import queue
-import socket
 import subprocess
 import sys
 import threading
@@ -18,6 +17,7 @@ from typing import Any
 import httpx
 import pytest
 from aiosmtpd.smtp import SMTP
+from harness.ports import reserved_port
 
 from penstock import Client
 from services import TIMEOUT, Postgres, Program, Start, until
@@ -81,10 +81,8 @@ def python(start_program: Start, postgres: Postgres, monkeypatch: pytest.MonkeyP
 @pytest.fixture
 def endpoint(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """An address that stays reserved while the broker is down."""
-    with socket.socket() as reserved:
-        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reserved.bind(("127.0.0.1", 0))
-        monkeypatch.setenv("PENSTOCK_ENDPOINT", address := f"127.0.0.1:{reserved.getsockname()[1]}")
+    with reserved_port() as port:
+        monkeypatch.setenv("PENSTOCK_ENDPOINT", address := f"127.0.0.1:{port}")
         yield address
 
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import queue
-import socket
 from collections.abc import Iterator
 
 import pytest
+from harness.ports import reserved_port
 
 import penstock
 from penstock import errors
@@ -18,11 +18,8 @@ from worker_support import PATIENCE
 
 @pytest.fixture
 def unused_address() -> Iterator[str]:
-    """Refuses connections. While the socket is bound, only a server that names this port can listen on it."""
-    with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        yield f"127.0.0.1:{holder.getsockname()[1]}"
+    with reserved_port() as port:
+        yield f"127.0.0.1:{port}"
 
 
 def test_a_url_is_rejected(unused_address: str) -> None:

@@ -2,10 +2,9 @@
 """Service account tokens of a real kube-apiserver, which the first run downloads from conda-forge."""
 
 import json
-import socket
 import ssl
 import subprocess
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 from http.client import HTTPSConnection
 from pathlib import Path
 
@@ -24,8 +23,7 @@ class Kubernetes(OidcCase):
         super().setUp()
         command = [CONDA_ENV, "kubernetes", "kubernetes-server=1.34", "kubernetes-client=1.34"]
         self.programs = Path(subprocess.check_output(command, text=True).strip())
-        with ExitStack() as stack:
-            ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
+        ports = [self.reserve_port() for _ in range(3)]
         self.port, self.url = ports[0], f"https://127.0.0.1:{ports[0]}"
         self.etcd, peer = (f"http://127.0.0.1:{port}" for port in ports[1:])
         ca = new_ca("kubernetes")

@@ -3,23 +3,20 @@
 import contextlib
 import itertools
 import signal
-import socket
-import sys
 import tempfile
 import threading
 import time
 from pathlib import Path
 from typing import Any
 
+from harness.ports import reserved_port
+from local_cluster import ClusterError, LocalCluster, until
+
 from kit.access import Access
 from kit.caller import Caller, Refused
 from kit.messages import Api
 from kit.problem import LIMIT, BadCase, Problem
 from kit.values import Names
-
-sys.path.append(str(Path(__file__).resolve().parents[3] / "deploy/lib/cluster"))
-
-from local_cluster import ClusterError, LocalCluster, until
 
 _PAUSE = 0.02
 """Between two questions who leads."""
@@ -68,10 +65,8 @@ class Cluster:
                 caller.use_token(token)
         self._leader = ""
         self._gone: set[str] = set()
-        # They keep ports on which nobody listens.
-        self._dead = {"nobody": socket.socket(), "nobody_else": socket.socket()}
-        for dead in self._dead.values():
-            dead.bind(("127.0.0.1", 0))
+        self._reservations = contextlib.ExitStack()
+        self._dead = {name: self._reservations.enter_context(reserved_port()) for name in ("nobody", "nobody_else")}
 
     @property
     def endpoint(self) -> str:
@@ -91,7 +86,7 @@ class Cluster:
             raise Problem(f"the cluster: {error}") from None
         self._gone.clear()
         follower, other = (self._processes.address(name) for name in self._followers())
-        dead = {name: f"127.0.0.1:{each.getsockname()[1]}" for name, each in self._dead.items()}
+        dead = {name: f"127.0.0.1:{port}" for name, port in self._dead.items()}
         return {"leader": self.endpoint, "follower": follower, "other_follower": other, **dead}
 
     def _spread(self) -> bool:
@@ -145,8 +140,7 @@ class Cluster:
     def close(self) -> None:
         for caller in self._callers.values():
             caller.close()
-        for dead in self._dead.values():
-            dead.close()
+        self._reservations.close()
         self._processes.end()
         self._folder.cleanup()
 

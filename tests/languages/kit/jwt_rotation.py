@@ -1,12 +1,8 @@
 """Keeps a large, short-lived JWT in a token file, as the kubelet does for a service account."""
 
-import sys
 import threading
 import time
 from collections.abc import Callable
-from pathlib import Path
-
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
 
 from harness.issuer import MANY_GROUPS, Issuer
 

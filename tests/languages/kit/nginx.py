@@ -2,11 +2,12 @@
 
 import os
 import shutil
-import socket
 import subprocess
 import tempfile
 import time
 from pathlib import Path
+
+from harness.ports import reserved_port
 
 from kit.backoff import check_backoff
 from kit.problem import LIMIT, BadCase, Problem
@@ -36,10 +37,8 @@ class Nginx:
             raise Problem("this case needs nginx: apt-get install nginx")
         self._directory = Path(tempfile.mkdtemp(prefix="penstock-nginx-"))
         self._started = time.monotonic()
-        with socket.socket() as reservation:
-            reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            reservation.bind(("127.0.0.1", 0))
-            self.endpoint = f"127.0.0.1:{reservation.getsockname()[1]}"
+        with reserved_port() as port:
+            self.endpoint = f"127.0.0.1:{port}"
             (self._directory / "nginx.conf").write_text(_CONFIGURATION.format(endpoint=self.endpoint, target=target))
             self._process = subprocess.Popen([program, "-p", self._directory, "-c", "nginx.conf", "-e", "error.log"])
             while not (self._directory / "nginx.pid").exists():  # written once it listens

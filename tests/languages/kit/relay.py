@@ -8,6 +8,7 @@ import threading
 import time
 
 import hpack
+from harness.ports import reserved_port
 
 from kit.problem import LIMIT, BadCase, Problem
 
@@ -96,9 +97,8 @@ class Relay:
         self._observer = observer or Observer()
         host, _, port = target.rpartition(":")
         self._target = (host, int(port))
-        # Keeps the port while connections are refused: it is bound to it and does not listen.
-        self._keeper = _bound(0)
-        self._port = int(self._keeper.getsockname()[1])
+        self._reservation = contextlib.ExitStack()
+        self._port = self._reservation.enter_context(reserved_port())
         self._changed = threading.Condition()
         self._links: set[_Link] = set()
         self._held: set[str] = set()
@@ -167,7 +167,7 @@ class Relay:
             self._changed.notify_all()
         self._refuse()
         self._cut()
-        self._keeper.close()
+        self._reservation.close()
 
     def _reconnect(self) -> None:
         self._cut()
@@ -194,8 +194,7 @@ class Relay:
     def _accept(self) -> None:
         if self._listener is not None:
             return
-        listener = _bound(self._port)
-        listener.listen(64)
+        listener = socket.create_server(("127.0.0.1", self._port), backlog=64)
         self._listener = listener
         threading.Thread(target=self._serve, args=(listener,), daemon=True).start()
 
@@ -297,14 +296,6 @@ class _Link:
                 with contextlib.suppress(OSError):  # it was broken already
                     end.shutdown(socket.SHUT_RDWR)  # wakes who reads it
                 _reset(end)
-
-
-def _bound(port: int) -> socket.socket:
-    made = socket.socket()
-    made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-    made.bind(("127.0.0.1", port))
-    return made
 
 
 def _reset(end: socket.socket) -> None:

@@ -3,8 +3,9 @@
 import contextlib
 import http.client
 import re
-import socket
 from pathlib import Path
+
+from harness.ports import reserved_port
 
 from kit.problem import LIMIT, Problem
 
@@ -17,11 +18,8 @@ _BOUNDS = (0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 6
 
 class Scraper:
     def __init__(self) -> None:
-        # A bound socket that does not listen reserves the port, and the worker can still bind it.
-        self._reservation = socket.socket()
-        self._reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self._reservation.bind(("127.0.0.1", 0))
-        self.address = f"127.0.0.1:{self._reservation.getsockname()[1]}"
+        self._reservation = contextlib.ExitStack()
+        self.address = f"127.0.0.1:{self._reservation.enter_context(reserved_port())}"
 
     def close(self) -> None:
         self._reservation.close()

@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import yaml
 
-from local_cluster import free_ports
+from harness.ports import reserved_port
 from tools import BIN, CHART, PLAINTEXT, ROOT, CommandError, Json, eventually, render, run, settings
 
 EVERYTHING = (
@@ -385,7 +385,7 @@ class Acme(unittest.TestCase):
         objects = render(*common, "tls.serverName=penstock.example.com", *items)
         pods = {one: prepare(objects, one, self.directory / one, self.read_secret) for one in pod_templates(objects)}
         self.assertEqual(len(pods), 5)
-        address = f"127.0.0.2:{free_ports(1)}"
+        address = f"127.0.0.2:{self.enterContext(reserved_port('127.0.0.2'))}"
         environment, command = pods["StatefulSet/penstock"]
         command += ["--grpc.address", address, "--http.address", "", "--web.address", "", "--disk.ballast", "0"]
         command += ["--data-dir", f"{self.directory}/data", "--backup.dir", f"{self.directory}/backups"]

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextvars
-import socket
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -12,6 +11,7 @@ import pytest
 from asgiref.sync import async_to_sync, sync_to_async
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db.transaction import atomic, on_commit, set_rollback
+from harness.ports import reserved_port
 
 import penstock
 from notes.models import Note
@@ -204,9 +204,8 @@ def test_a_failed_enqueue_skips_no_later_callback(penstock_broker: TestBroker, m
             set_rollback(True)  # replaces Django's list of callbacks
         on_commit(lambda: calls.append("last"))
 
-    with socket.socket() as refusing:
-        refusing.bind(("127.0.0.1", 0))
-        down = penstock.Client(f"127.0.0.1:{refusing.getsockname()[1]}", fail_fast=True)
+    with reserved_port() as refusing:
+        down = penstock.Client(f"127.0.0.1:{refusing}", fail_fast=True)
         with down, pytest.raises(penstock.errors.Unavailable):
             view()
     assert (len(list(penstock_broker.client().list("notes"))), calls) == (1, ["last"])
