@@ -44,7 +44,7 @@ export interface Encoded {
 }
 
 const json = 'application/json';
-// Handlers also rely on receiving types such as application/json-rpc decoded.
+// Types such as application/json-rpc do not declare JSON, but passing them raw would silently change payloads.
 const jsonVariant = /^application\/([^;]*\+)?json\b/;
 
 export function encodeValue(
