@@ -105,8 +105,9 @@ class Session:
         self._interrupted = False
         self._away_reasons: dict[str, str] = {}  # by address: each is logged once, not at each attempt
         self._wakes_at = float("inf")  # the timer's next look
-        self._stop_connecting = threading.Event()
-        self._goodbye = False
+        self._end_pause = threading.Event()
+        self._leaving = False  # only the goodbye remains; it is sent on each stream until the session has ended
+        self._goodbye = False  # it is due on this stream
         self._closing = False
         self._asked_to_drain = False
         self._stopping = False
@@ -153,7 +154,8 @@ class Session:
                 self._connection.end()
             pause = self._on_end(error, forked=generation != self._connection.generation)
             if not self._closing and self.refused is None:
-                self._stop_connecting.wait(pause)
+                self._end_pause.wait(pause)
+                self._end_pause.clear()
         with self.lock:
             self._changed.notify_all()
 
@@ -359,6 +361,7 @@ class Session:
             welcome.resumed, to_timedelta(welcome.lease).total_seconds(), lost, list(welcome.cancelled_task_ids), now
         )
         self._welcomed = self._ever_welcomed = True
+        self._goodbye = self._leaving
         self._reconnects += self._connection_lost
         self._connection_lost = False
         self._away_reasons.clear()
@@ -373,6 +376,9 @@ class Session:
             self._connection_lost |= was_welcomed and not forked
             self.core.on_disconnected()
             self.executor.on_disconnected()
+            # OK answers a goodbye. NOT_FOUND may follow one whose answer was lost.
+            if self._leaving and (error is None or isinstance(error, NotFound) or not self._id):
+                self._id, self._closing = "", True
             if isinstance(error, NotFound) and self._id:
                 # What we hold was given to others. A new session begins with the next hello.
                 self._id = ""
@@ -611,6 +617,8 @@ class Session:
         with self.lock:
             self._stopping = True
             self._drain()
+            if self._id:
+                self._end_pause.set()
             cancels: list[Cancel] = []
             grace = min(self._options.drain_grace, self._drain_deadline - monotonic())
             if not self._wait_until(grace, lambda: core.active == 0):
@@ -633,12 +641,11 @@ class Session:
                     "the broker did not confirm the last outcomes; their tasks may run again outcomes=%d",
                     core.unconfirmed,
                 )
+            self._leaving = self._goodbye = True
+            self.told(monotonic())
+            self._wait_until(_GOODBYE, lambda: not self._id and self._call is None)
             self._closing = True
-            self._stop_connecting.set()
-            if self._welcomed:
-                self._goodbye = True
-                self.told(monotonic())
-                self._wait_until(_GOODBYE, lambda: self._call is None)
+            self._end_pause.set()
             if self._call is not None:
                 self._call.cancel()
             self.executor.stop()

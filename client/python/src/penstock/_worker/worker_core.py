@@ -36,6 +36,8 @@ _SHORT_RUN = 0.020
 _START_WAIT = 0.100
 # A task that waits for a free slot for so long may start sooner elsewhere.
 _WAIT_MAX = 1.0
+# The longest backoff of a worker that has tasks or drains: its session lasts only for a grace period.
+_PAUSE_WITH_TASKS = 0.5
 # After so long without a broker the tasks are lost, or the broker is away and keeps them.
 _HOPE = 15.0
 # Tasks are taken ahead for so long: the broker's answer takes about that on a bad day, with the interpreter's lock busy.
@@ -197,6 +199,8 @@ class WorkerCore:
             if now - self._welcomed_at >= _STABLE:
                 self._failures = 0
         self._failures += 1
+        if self.draining or not self.idle:
+            return backoff.pause(self._failures, 0.1, _PAUSE_WITH_TASKS)
         return backoff.pause(self._failures, 0.1, 10.0 if now - self._away_since > _HOPE else 1.0)
 
     # From the broker.
