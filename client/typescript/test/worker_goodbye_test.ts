@@ -1,4 +1,4 @@
-// A worker that stops between two streams still ends its session.
+// A disconnected worker keeps its tasks, and ends its session when it stops.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
@@ -107,7 +107,20 @@ test('a worker that stops in a backoff returns the task that was lost with its s
   assert.equal(await stateOf(task), 'available');
 });
 
-test('a worker that stops in a backoff reports its outcomes, also if its next connection fails', async (t) => {
+test('the backoff is short while a worker holds a task, also if its next connection fails', async (t) => {
+  lengthenBackoff(t);
+  const { worker, queue, proxy } = await setUp(t);
+  const [started, release] = [latch(), latch()];
+  worker.handle('a', () => (started.open(), release)).start();
+  const task = await client.enqueue(queue, 'a', 1, { maxAttempts: 1 });
+  await started;
+  proxy.refusals = 1;
+  proxy.cut();
+  await until(() => proxy.refusals <= 0).finally(release.open);
+  await until(async () => (await stateOf(task)) === 'completed');
+});
+
+test('a worker that stops while it is disconnected reports its outcomes, also if its next connection fails', async (t) => {
   lengthenBackoff(t);
   const { worker, queue, proxy, hasSession } = await setUp(t);
   const [started, release] = [latch(), latch()];

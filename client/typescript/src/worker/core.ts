@@ -41,6 +41,8 @@ const helloFrame = 0;
 /** A stream that ends sooner counts as a failure, but the backoff for those stays well within the session grace of 3 s. */
 const stableTime = 1000;
 const flapsMax = 4;
+/** The longest backoff of a worker that has tasks or drains: its session lasts only for a grace period. */
+export const pauseWithTasks = 500;
 /** A busy worker sends one `settled` message for at least this many outcomes. */
 const settledBatch = 16;
 
@@ -244,9 +246,11 @@ export class WorkerCore {
     const { welcomeTime } = this;
     this.welcomeTime = undefined;
     this.failures++;
-    if (welcomeTime === undefined) return backoff(this.options.reconnect, this.failures);
+    const bounds = { ...this.options.reconnect };
+    if (this.draining || !this.idle) bounds.max = pauseWithTasks;
+    if (welcomeTime === undefined) return backoff(bounds, this.failures);
     this.flaps = now - welcomeTime < stableTime ? Math.min(this.flaps + 1, flapsMax) : 0;
-    return backoff(this.options.reconnect, this.flaps);
+    return backoff(bounds, this.flaps);
   }
 
   /** Writes the last request of a stream that is about to be replaced, and returns its frame number. */

@@ -17,7 +17,7 @@ import { Token } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
 import { Claims, clockOrigin } from './claims';
 import { Completions } from './completions';
-import { WorkerCore, type Cancel, type Delivery } from './core';
+import { pauseWithTasks, WorkerCore, type Cancel, type Delivery } from './core';
 import { forceExit } from './forced_exit';
 import type { WorkerHealth } from './health';
 import { postTasks, unpackTurn, type Post } from './packing';
@@ -35,9 +35,6 @@ const flushTime = 5000;
 const goodbyeTime = 2000;
 /** Metrics count a completion once it is acknowledged, so an idle worker asks for late acknowledgements after this time. */
 const acknowledgementDelay = 100;
-
-/** The longest backoff of a worker that stops, or is rejected and has tasks: its session lasts only for a grace period. */
-const pauseWithTasks = 500;
 
 /** The configuration of the worker or the broker has to change before a Hello can succeed. */
 const rejections = new Set(['INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED', 'UNIMPLEMENTED']);
@@ -95,7 +92,8 @@ class Session {
       endpoints,
       tls,
       token: token && new Token(token),
-      reconnect: core.reconnect,
+      // Only the core knows when a longer backoff is safe.
+      reconnect: { ...core.reconnect, max: pauseWithTasks },
     });
     this.onlyQueue = options.hello.queues?.length === 1 ? options.hello.queues[0] : undefined;
     this.channel.hold();
@@ -244,8 +242,7 @@ class Session {
     if (!this.everWelcomed && !this.stopping) return this.end({ code: error.code, message, field });
     // Each broker has its own access file, so try the next one, but without the short pauses of a failover.
     this.channel.moveOn(this.channel.route.turn, error);
-    const pause = this.core.reconnectPause(now());
-    this.reconnect('rejected', message, this.core.idle ? pause : Math.min(pause, pauseWithTasks));
+    this.reconnect('rejected', message, this.core.reconnectPause(now()));
   }
 
   private away(error: PenstockError): void {
@@ -260,7 +257,6 @@ class Session {
       this.awayReasons.set(this.address, reason);
       this.tell({ kind, broker: this.address, reason });
     }
-    if (this.stopping) pause = Math.min(pause, pauseWithTasks);
     this.reconnectTimer = setTimeout(() => void this.connect(), pause);
   }
 
