@@ -2,7 +2,9 @@ package penstock
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -22,7 +24,7 @@ import (
 // How long a worker waits for a welcome. A connection that lives says nothing of who is behind it.
 const welcomeTime = 30 * time.Second
 
-// The longest pause before a worker with tasks connects again: the broker keeps them for its session grace (3 s) only.
+// The longest backoff of a worker that has tasks or drains: its session lasts only for a grace period.
 const pauseWithTasks = 500 * time.Millisecond
 
 // keep does what is due by time, also while there is no connection.
@@ -72,7 +74,9 @@ func (w *Worker) connect(closing context.Context) {
 			sessionID = ""
 			cancels := w.core.OnSessionLost()
 			w.cancel(cancels)
-			log.Warn("penstock: session expired; starting a new one", "broker", turn.Address, "running", len(cancels))
+			if !w.leaving {
+				log.Warn("penstock: session expired; starting a new one", "broker", turn.Address, "running", len(cancels))
+			}
 		}
 		if rejected && !everWelcomed {
 			w.refused = fmt.Errorf("penstock: the broker at %s rejected this worker: %w", turn.Address, fromStatus(err))
@@ -81,15 +85,14 @@ func (w *Worker) connect(closing context.Context) {
 			}
 			log.Error(w.refused.Error(), "broker", turn.Address) // nobody may be waiting for a worker in the background
 		}
+		w.inSession = sessionID != ""
 		w.notify()
-		over := w.refused != nil || w.asked && w.core.Idle()
-		gone, idle := w.gone, w.core.Idle()
-		w.mu.Unlock()
-		if gone {
-			return
-		}
-		if over {
+		if !w.stopping && (w.refused != nil || w.asked && w.core.Idle()) {
 			go w.Stop()
+		}
+		over, urgent := w.refused != nil || w.leaving && !w.inSession, !w.core.Idle() || w.core.Draining()
+		w.mu.Unlock()
+		if over {
 			return
 		}
 		if welcomed {
@@ -109,9 +112,11 @@ func (w *Worker) connect(closing context.Context) {
 			told[turn.Address] = message + why
 			log.Log(closing, level, message, "broker", turn.Address, "reason", why)
 		}
-		again := w.connection
-		if !idle {
+		again, interrupt := w.connection, closing
+		if urgent {
 			again.PauseMax = pauseWithTasks
+		} else if sessionID != "" {
+			interrupt = w.drain // a long backoff must not delay the goodbye
 		}
 		delay := again.Pause(failures)
 		if rejected {
@@ -120,7 +125,7 @@ func (w *Worker) connect(closing context.Context) {
 		} else {
 			delay = w.route.Pause(delay, time.Now())
 		}
-		pause(closing, delay)
+		pause(interrupt, delay)
 	}
 }
 
@@ -154,6 +159,7 @@ func (w *Worker) session(closing context.Context, turn rpc.Turn, sessionID *stri
 	}
 	w.mu.Lock()
 	hello := w.hello(*sessionID)
+	w.inSession = true
 	w.mu.Unlock()
 	if err := stream.SendMsg(&pb.WorkRequest{Hello: hello}); err != nil {
 		return false, rpc.CallError(closing, stream.RecvMsg(&pb.WorkResponse{}))
@@ -176,38 +182,42 @@ func (w *Worker) session(closing context.Context, turn rpc.Turn, sessionID *stri
 		for {
 			response := &pb.WorkResponse{}
 			if err := stream.RecvMsg(response); err != nil {
-				end <- rpc.CallError(closing, err)
+				end <- err
 				return
 			}
 			w.take(response)
 		}
 	}()
-	return true, w.write(stream, end)
+	saidGoodbye, err := w.write(stream, end)
+	if saidGoodbye && errors.Is(err, io.EOF) {
+		*sessionID = ""
+	}
+	return true, rpc.CallError(closing, err)
 }
 
 // write tells the broker what there is to tell, until the stream ends, and returns why it did.
-func (w *Worker) write(stream grpc.ClientStream, end <-chan error) error {
+func (w *Worker) write(stream grpc.ClientStream, end <-chan error) (saidGoodbye bool, err error) {
 	for {
 		w.mu.Lock()
 		var request *pb.WorkRequest
 		if now := w.now(); w.core.WantsFrame(now) {
 			request = w.core.Frame(now)
 			w.wakeKeeper()
-		} else if w.goodbye {
-			w.goodbye, w.gone = false, true
+		} else if w.leaving && !saidGoodbye {
+			saidGoodbye = true
 			request = &pb.WorkRequest{Goodbye: true}
 		}
 		w.mu.Unlock()
 		if request == nil {
 			select {
 			case err := <-end:
-				return err
+				return saidGoodbye, err
 			case <-w.wake:
 			}
 			continue
 		}
 		if err := stream.SendMsg(request); err != nil {
-			return <-end // which knows why
+			return saidGoodbye, <-end // which knows why
 		}
 	}
 }

@@ -3,6 +3,7 @@ package penstock_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,5 +58,25 @@ func TestABodyThatReturnsAfterAShutdownIsNotStored(t *testing.T) {
 	task, steps := must(client.Wait(t.Context(), id))(t), must(client.GetWorkflow(t.Context(), id))(t).Steps
 	if task.State != penstock.Dead || len(steps) > 0 || !book.has(`retry=false error="a shutdown interrupted`) {
 		t.Errorf("got %s, %+v, and the log %s", task.State, steps, book.text.String())
+	}
+}
+
+func TestAWorkerThatStopsInABackoffSaysGoodbye(t *testing.T) {
+	broker := penstocktest.Start(t, penstocktest.Options{Arguments: []string{"--sessions.grace=5m", "--sessions.lease-default=5m"}})
+	client, worker := broker.Client(), newWorker(broker)
+	hasSession := func() bool {
+		return strings.Contains(string(must(client.Call(t.Context(), "AdminService.ListWorkers", nil))(t)), `"mail"`)
+	}
+	penstock.Handle(worker, "x", echo)
+	broker.Work(worker)
+	eventually(func() bool { return worker.Health().Connected })
+	worker.LengthenBackoff()
+	broker.Stop()
+	eventually(func() bool { return !worker.Health().Connected })
+	broker.Restart()
+	before := hasSession()
+	worker.Stop()
+	if after := hasSession(); !before || after {
+		t.Errorf("the session exists before Stop: %v, after Stop: %v", before, after)
 	}
 }

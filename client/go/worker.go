@@ -107,8 +107,8 @@ type Worker struct {
 	senders   map[string]*output.Sender // by queue
 	welcomes  int
 	connected bool
-	goodbye   bool // is to be said
-	gone      bool // was said
+	inSession bool // the broker may have a session for this worker
+	leaving   bool // only the goodbye remains; it is sent on each stream until the session has ended
 	asked     bool // to drain, by an operator
 	refused   error
 	failure   error // why the start failed, or the worker stopped itself
@@ -482,11 +482,9 @@ func (w *Worker) Stop() {
 	if !w.waitUntil(flushTime, func() bool { return w.core.Unconfirmed() == 0 || w.refused != nil }) {
 		log.Warn("penstock: the broker did not confirm the last outcomes; their tasks may run again", "outcomes", w.core.Unconfirmed())
 	}
-	if w.connected {
-		w.goodbye = true
-		w.signal()
-		w.waitUntil(goodbyeTime, func() bool { return !w.connected })
-	}
+	w.leaving = true
+	w.signal()
+	w.waitUntil(goodbyeTime, func() bool { return !w.inSession })
 	if !w.waitUntil(max(time.Until(graceEnd), afterCancel), func() bool { return w.hooks == 0 }) {
 		log.Warn("penstock: stopping while hooks are still running", "hooks", w.hooks)
 	}
