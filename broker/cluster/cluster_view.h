@@ -1,7 +1,6 @@
 #ifndef PENSTOCK_BROKER_CLUSTER_CLUSTER_VIEW_H_
 #define PENSTOCK_BROKER_CLUSTER_CLUSTER_VIEW_H_
 
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -54,7 +53,7 @@ struct ClusterView {
   struct PeerCompaction {
     std::string broker;
     bool connected = false;
-    std::optional<std::string> report;  // a serialized penstock.v1.ReplicaCompaction
+    std::string report;  // a serialized penstock.v1.ReplicaCompaction
   };
   std::vector<PeerCompaction> compactions;
 };

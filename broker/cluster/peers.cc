@@ -46,7 +46,7 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   peer.problem = report.problem();
   peer.warnings.assign(report.warnings().begin(), report.warnings().end());
   peer.notices.assign(report.notices().begin(), report.notices().end());
-  peer.compaction = report.has_compaction() ? std::optional(report.compaction()) : std::nullopt;
+  peer.compaction = report.compaction();
   peer.short_of_space = report.short_of_space();
   peer.recently_short = report.short_of_space() || report.recently_short();
   peer.stopping = std::count(peer.warnings.begin(), peer.warnings.end(), kStoppingWarning) > 0;

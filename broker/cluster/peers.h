@@ -29,7 +29,7 @@ class Peers {
     std::string problem;
     std::vector<std::string> warnings;
     std::vector<std::string> notices;
-    std::optional<std::string> compaction;  // as in its report
+    std::string compaction;  // as in its report
     bool short_of_space = false;
     bool recently_short = false;  // also while it is short
     bool outdated = false;        // its format is too old to lead after this broker
@@ -70,9 +70,7 @@ class Peers {
   // Also if it is away by now.
   bool WasShortOfSpace(BrokerId id) const { return all_.contains(id) && all_.at(id).short_of_space; }
   bool WasStopping(BrokerId id) const { return all_.contains(id) && all_.at(id).stopping; }
-  std::optional<std::string> LastCompaction(BrokerId id) const {
-    return all_.contains(id) ? all_.at(id).compaction : std::nullopt;
-  }
+  std::string LastCompaction(BrokerId id) const { return all_.contains(id) ? all_.at(id).compaction : ""; }
   // Empty unless it is running, but away because its disk is full.
   std::string WhyStopped(BrokerId id, Span now) const;
   // Unlike Find, this includes a stream that is silent.

@@ -126,18 +126,17 @@ absl::Status CompactionKeeper::AddReplicas(const records::CompactionRecord& requ
   }
   for (const ClusterView::PeerCompaction& peer : view->compactions) {
     ReplicaCompaction& replica = *out->add_replicas();
-    const bool understood = peer.report && replica.ParseFromString(*peer.report);
+    if (!replica.ParseFromString(peer.report))
+      return absl::InternalError("cannot parse the compaction report of broker " + peer.broker);
     replica.set_broker(peer.broker);
     // A follower's first reports after reopening its store are empty, and may still name a problem.
-    const bool is_idle = peer.report != "" && replica.detail().empty();
+    const bool is_idle = !peer.report.empty() && replica.detail().empty();
     ApplyRequest(request, sweep_lacks_space_, &replica);
     if (request.id() == 0 || replica.state() == ReplicaCompaction::STATE_DONE) continue;
     if (!peer.connected) {
       SetReplicaState(ReplicaCompaction::STATE_UNREACHABLE, "it continues when it is back", &replica);
     } else if (is_idle && HasStoppedReplicating(view->cluster, peer.broker)) {
       SetReplicaState(ReplicaCompaction::STATE_BLOCKED, "it is not replicating; see penstock cluster status", &replica);
-    } else if (!understood) {
-      SetReplicaState(ReplicaCompaction::STATE_BLOCKED, "its version cannot compact; upgrade it", &replica);
     }
   }
   std::sort(out->mutable_replicas()->begin(), out->mutable_replicas()->end(),
