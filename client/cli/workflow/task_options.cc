@@ -1,5 +1,7 @@
 #include "client/cli/workflow/task_options.h"
 
+#include <utility>
+
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_replace.h"
@@ -76,7 +78,7 @@ TaskOptionReader::TaskOptionReader() {
   flags_.set_help_flag();
   AddTimeFields(flags_, FieldsOf::kNewTask, &parsed_, nullptr);
   AddTaskFields(flags_, FieldsOf::kNewTask, &parsed_);
-  for (const CLI::Option* flag : flags_.get_options()) {
+  for (const CLI::Option* flag : std::as_const(flags_).get_options()) {
     const bool repeatable = flag->get_items_expected_max() > 1 && !flag->check_lname("cost");
     keys_.push_back(absl::StrReplaceAll(flag->get_lnames().front(), {{"-", "_"}}) + (repeatable ? "s" : ""));
   }
