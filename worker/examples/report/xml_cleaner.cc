@@ -109,10 +109,11 @@ void XmlCleaner::Feed(std::string_view piece, bool complete, std::string* clean)
       at += CleanReference(rest, clean);
     } else if (byte < 0x20) {
       at += CleanForbidden(byte, 1, rest, clean);
+    } else if (rest.starts_with("\uFFFE") || rest.starts_with("\uFFFF")) {
+      at += CleanForbidden(rest.starts_with("\uFFFE") ? 0xFFFE : 0xFFFF, 3, rest, clean);
     } else {
-      const std::string_view character = rest.substr(0, 3);
-      *clean += character == "\uFFFE" ? "[U+FFFE]" : character == "\uFFFF" ? "[U+FFFF]" : character;
-      at += character.size();
+      *clean += rest[0];
+      ++at;
     }
   }
   rest_.erase(0, at);

@@ -68,6 +68,15 @@ TEST(JunitReaderTest, AByteOrderMarkSelectsTheEncoding) {
   }
 }
 
+// In UTF-8, the byte 0xEF would begin a character of three bytes.
+TEST(JunitReaderTest, AColorCodeMayFollowAnyLatin1Letter) {
+  const std::string bytes =
+      Declaring("ISO-8859-1") + "<testsuite name='Hawa\xEF\x1B[0m'><testcase name='a'/></testsuite>";
+  ReportBuilder builder{ReportLimits()};
+  ASSERT_EQ(ReadInto(&builder, "a.xml", bytes, 1'000), absl::OkStatus());
+  EXPECT_THAT(Print(builder.Build()), HasSubstr("suite Hawaï: 1 tests, 1 passed"));
+}
+
 TEST(JunitReaderTest, UnreadableBytesAreAnErrorThatNamesTheEncoding) {
   const std::string latin1 = "<testsuite name='Gr\xF6\xDF'/>";
   EXPECT_EQ(Broken(latin1), "a.xml:1:20: not well-formed (invalid token); expected XML in UTF-8");
