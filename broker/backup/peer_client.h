@@ -31,7 +31,6 @@ class PeerClient {
   explicit PeerClient(TlsOptions tls);
   ~PeerClient() { Stop(); }
 
-  // Unimplemented: the broker is too old to have the service.
   void Send(const std::string& address, PeerRequest request, absl::Duration timeout, PeerDone done);
   // Cancels all calls and waits for their callbacks. Idempotent.
   void Stop();

@@ -152,9 +152,7 @@ void PartitionRouter::RunWithLocalFallback(const Method& method, const Message& 
   const std::string leader = front().cluster->leader().lives ? LeaderFor(method, 0, &caller) : "";
   if (leader.empty()) return RunHere(method, front(), request, response, call);
   auto done = [this, &method, &request, response, &call](const absl::Status& status) {
-    if (!absl::IsUnavailable(status) && !absl::IsDeadlineExceeded(status) && !absl::IsUnimplemented(status)) {
-      return call.End(status);
-    }
+    if (!absl::IsUnavailable(status) && !absl::IsDeadlineExceeded(status)) return call.End(status);
     response->Clear();
     RunHere(method, front(), request, response, call);
   };

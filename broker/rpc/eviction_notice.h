@@ -7,7 +7,7 @@
 namespace penstock::broker {
 
 // The last request of a forwarded stream whose client was disconnected to free memory. A worker's session then keeps
-// its whole lease. No Protobuf message is one byte long, so enqueue streams and older leaders simply end the stream.
+// its whole lease. No Protobuf message is one byte long, so an enqueue stream simply ends.
 inline grpc::ByteBuffer EvictionNotice() {
   const grpc::Slice byte("\xff", 1);
   return {&byte, 1};

@@ -21,7 +21,7 @@ void SharedCoolings::Apply(const FollowCoolingsCommand& command) {
 
 void SharedCoolings::Apply(const CoolCommand& command) {
   for (const Cooling& cooling : command.coolings) {
-    // The leader of another partition may run an older version, which shares cooldowns despite the access file.
+    // The leader of another partition may not have the access file yet, and then shares its cooldowns.
     if (context_.options.isolates_queues() && cooling.left != 0) continue;
     const std::optional<MeterKey> key = MeterOf(cooling);
     if (!key) continue;

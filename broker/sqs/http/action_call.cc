@@ -86,15 +86,13 @@ class ActionCall final : public Call, public std::enable_shared_from_this<Action
     if (wake_ != nullptr) std::exchange(wake_, nullptr)();
   }
 
-  void OnAttemptEnded(absl::Status status) {
+  void OnAttemptEnded(const absl::Status& status) {
     wake_ = nullptr;
     exchange().reservation = std::move(slot_.reservation);
     // Any messages in the result stay hidden, because the SDK's retry may already have received the same ones.
     if (gone_) return;
     if (status.ok()) return responder_.Succeed(*result_);
     if (IsGone()) return WatchConnection();  // closes it without counting an error
-    if (absl::IsUnimplemented(status))
-      status = NotLeader("the leader's version does not support SQS; finish the upgrade", "");
     if (!IsRetryable(status)) return responder_.Fail(status);
     retry_end_ = std::min(retry_end_, ElapsedNow() + environment_.failover_timeout);
     if (ElapsedNow() >= retry_end_) return responder_.Fail(status);
