@@ -51,10 +51,6 @@ spec:
         {{- with $restore.logsFrom }}
         - --logs=/var/lib/penstock/{{ . }}/db
         {{- end }}
-        {{- if $partitions }}
-        {{- /* Older images would restore only partition 0. They reject this option. */}}
-        - --backup.every=0s
-        {{- end }}
     {{- end }}
   containers:
     - name: verify
