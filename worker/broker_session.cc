@@ -205,6 +205,7 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
   *cancels = core_.OnWelcome(welcome.resumed(), FromProto(welcome.lease()), lost, ToIds(welcome.cancelled_task_ids()),
                              ElapsedNow());
   welcomed_ = true;
+  goodbye_ = leaving_;
   if (std::exchange(ever_welcomed_, true)) ++reconnects_;
   away_reasons_.clear();
   LogFor("worker").info("connected broker={} resumed={} lost={}", attempt_->broker(), welcome.resumed(), lost_count);
@@ -235,6 +236,9 @@ void BrokerSession::OnDone(const grpc::Status& result) {
   const bool was_connected = std::exchange(welcomed_, false);
   writing_ = false;
   core_.OnDisconnected();
+  // OK answers a goodbye. NOT_FOUND may follow one whose answer was lost.
+  if (leaving_ && (status.ok() || absl::IsNotFound(status))) session_id_.clear();
+  if (leaving_ && session_id_.empty()) closing_ = true;
   if (absl::IsNotFound(status) && !session_id_.empty()) {
     // The session has ended: what we hold was given to others. A new one begins with the next Hello.
     session_id_.clear();
@@ -491,6 +495,8 @@ void BrokerSession::Stop(absl::Duration grace) {
       return;
     }
     DrainLocked();
+    if (!session_id_.empty()) reconnect_at_ = ElapsedNow();
+    keeper_due_.Signal();
     // A worker that stops because of stuck handlers does not wait for them.
     const auto drained = [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS {
       return core_.running() == (stuck_error_.ok() ? 0 : core_.stuck());
@@ -518,12 +524,10 @@ void BrokerSession::Stop(absl::Duration grace) {
       LogFor("worker").warn("the broker did not confirm the last outcomes; their tasks may run again outcomes={}",
                             core_.unconfirmed());
     }
+    leaving_ = goodbye_ = true;
+    WriteNext();
+    WaitUntil(kGoodbye, [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return session_id_.empty() && context_ == nullptr; });
     closing_ = true;
-    if (context_ != nullptr && welcomed_) {
-      goodbye_ = true;
-      WriteNext();
-      WaitUntil(kGoodbye, [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return context_ == nullptr; });
-    }
     if (context_ != nullptr) context_->TryCancel();
   }
   keeper_due_.SignalAll();

@@ -143,6 +143,7 @@ class BrokerSession : public Executor::Observer, private PolledStream::Handler {
   std::map<std::string, std::string> away_reasons_ ABSL_GUARDED_BY(mu_);
   bool asked_to_drain_ ABSL_GUARDED_BY(mu_) = false;
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;  // Stop was called
+  bool leaving_ ABSL_GUARDED_BY(mu_) = false;   // a goodbye is sent on each stream until the session has ended
   bool closing_ ABSL_GUARDED_BY(mu_) = false;   // the stream ends and is not opened again
   bool goodbye_ ABSL_GUARDED_BY(mu_) = false;   // to be said
   bool stopped_ ABSL_GUARDED_BY(mu_) = false;

@@ -26,7 +26,7 @@ constexpr absl::Duration kShortRun = absl::Milliseconds(20);
 constexpr absl::Duration kStartWait = absl::Milliseconds(100);
 // A task that waits for a free slot for so long may start sooner elsewhere.
 constexpr absl::Duration kWaitMax = absl::Seconds(1);
-// The longest pause before a worker with tasks connects again: the broker keeps them for its session grace (3 s) only.
+// The longest backoff of a worker that has tasks or drains: its session lasts only for a grace period.
 constexpr absl::Duration kPauseWithTasks = absl::Milliseconds(500);
 // What one more part of a frame takes besides its texts.
 constexpr size_t kPartBytes = 64;
@@ -174,7 +174,7 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnSessionLost(absl::Duration now) {
 absl::Duration WorkerCore::NextBackoff(double draw) {
   absl::Duration bound =
       std::min(options_.reconnect_max, options_.reconnect_min * static_cast<double>(1 << std::min(failures_, 20)));
-  if (!idle()) bound = std::min(bound, std::max(options_.reconnect_min, kPauseWithTasks));
+  if (!idle() || draining()) bound = std::min(bound, std::max(options_.reconnect_min, kPauseWithTasks));
   ++failures_;
   return bound * draw;
 }

@@ -139,6 +139,21 @@ TEST_F(ConnectionsTest, RunningTasksOutliveCutsOfTheirStreamAndRunOnce) {
   worker.Stop();
 }
 
+TEST_F(ConnectionsTest, WorkerThatStopsInABackoffSaysGoodbye) {
+  Start("5m", {"--sessions.lease-default=5m"});
+  WorkerOptions options = OptionsFor(relay_->address(), "stopping");
+  options.reconnect_min = options.reconnect_max = absl::Hours(1000);
+  Worker worker(options);
+  worker.RegisterRaw("t", [](TaskContext&, std::string_view) { return Outcome::Done(); });
+  ASSERT_TRUE(worker.Start().ok());
+  while (!worker.health().connected) std::this_thread::yield();
+  relay_->Cut();
+  while (worker.health().connected) std::this_thread::yield();
+  EXPECT_THAT(client_->Call("AdminService.ListWorkers", "{}").value(), HasSubstr("stopping"));
+  worker.Stop();
+  EXPECT_THAT(client_->Call("AdminService.ListWorkers", "{}").value(), Not(HasSubstr("stopping")));
+}
+
 TEST_F(ConnectionsTest, EnqueuesAcrossCutsHappenOnce) {
   Start("3s");
   ClientOptions options;
