@@ -226,6 +226,20 @@
     - {task: $task, is: {state: completed}}
     - {call: AdminService.ListWorkers, ok: {workers: []}}
 
+- rule: a worker that stops repeats a goodbye that was lost with its connection
+  broker: {sessions.grace: 5m, sessions.lease-default: 5m}
+  given:
+    - {do: work}
+    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+    - {event: run, run: !as run}
+    - {do: end, run: $run, outcome: done}
+    - {do: wait, task_id: $task, ok: {state: completed}}
+  when:
+    - network: {w: lose request 2}  # `draining` precedes the goodbye
+    - {do: stop}
+  then:
+    - {call: AdminService.ListWorkers, ok: {workers: []}}
+
 - rule: a worker that the broker refuses ends and says why
   when:
     - {do: work, types: [{type: 'two words'}], fails: {code: INVALID_ARGUMENT, field: !has type}}
