@@ -26,7 +26,7 @@ struct TaskFilter {
   std::optional<absl::Time> end_create_time = {};    // before this time
   std::string error = {};                            // in the type or message of the last attempt's error
   std::string where = {};                            // of payloads that are JSON: "payload.customer == 42"
-  std::string text = {};                             // plain-text search; a bulk job accepts it only in a dry run
+  std::string text = {};                             // plain-text search
   bool search_payloads = false;                      // also search payloads for `text`
   std::optional<TaskRef> parent = {};                // the direct children of this workflow
   bool workflows = false;                            // only tasks with TaskInfo::is_workflow
