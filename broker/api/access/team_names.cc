@@ -134,9 +134,8 @@ class NameSearch : public std::enable_shared_from_this<NameSearch<Kind>> {
     list.set_page_token(after);
     call_->Look<typename Kind::Page>(
         list, [this, self = this->shared_from_this()](const absl::Status& status, const typename Kind::Page& page) {
-          // A leader of an older version rejects qualified names, and has none. If a partition is down, the caller
-          // keeps access to what it was found to have elsewhere.
-          if (absl::IsInvalidArgument(status) || (!status.ok() && rank_ != kForeign)) return call_->Proceed();
+          // If a partition is down, the caller keeps access to what it was found to have elsewhere.
+          if (!status.ok() && rank_ != kForeign) return call_->Proceed();
           if (!status.ok()) return call_->Fail(status);
           for (const auto& item : Kind::Items(page)) {
             if (item.name().starts_with(name_ + '@')) Consider(item.name(), Kind::Queues(item));
