@@ -108,6 +108,29 @@ def test_the_command_keeps_the_logging_of_the_application(tmp_path: Path) -> Non
         assert program.read_until("connected").startswith("app: ")
 
 
+@pytest.mark.parametrize("when", ["configure()", "worker.on_start(configure)"])
+def test_the_command_logs_after_a_configuration_that_disables_existing_loggers(tmp_path: Path, when: str) -> None:
+    source = """
+import logging.config, os, signal, penstock
+worker = penstock.Worker(queues=["q"])
+
+def configure():
+    handlers = {"stderr": {"class": "logging.StreamHandler"}}
+    logging.config.dictConfig({"version": 1, "handlers": handlers, "root": {"handlers": ["stderr"]}})
+
+@worker.task("fail", processes=True)
+def fail():
+    logging.getLogger("penstock.spool").warning("from the child")
+    os.kill(os.getppid(), signal.SIGTERM)
+    raise ValueError("boom")
+"""
+    penstock.default_client().enqueue("q", "fail", max_attempts=1)
+    with worker_command(tmp_path, source + when) as program:
+        output = program.communicate()[0]
+    for text in ("starting", "from the child", "attempt failed"):
+        assert text in output
+
+
 def test_a_stop_hook_does_not_inherit_a_broken_django_connection(tmp_path: Path) -> None:
     source = """
 import django, signal

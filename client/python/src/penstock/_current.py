@@ -34,6 +34,13 @@ class TaskLogFilter(logging.Filter):
         return True
 
 
+def enable_loggers() -> None:
+    """By default, `dictConfig` and `fileConfig` disable every existing logger that their configuration does not name."""
+    for name in list(logging.root.manager.loggerDict):
+        if name.partition(".")[0] == "penstock":
+            logging.getLogger(name).disabled = False
+
+
 def log_to_stderr(level: int | str) -> None:
     """Configures logging with task ids, unless the root logger already has a handler."""
     handler = logging.StreamHandler()

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Any, NoReturn
 
-from penstock._current import log_to_stderr
+from penstock._current import enable_loggers, log_to_stderr
 from penstock._times import to_seconds
 from penstock._worker import reload
 from penstock._worker.flag_values import parse_duration, parse_size
@@ -81,6 +81,7 @@ def run(load: Callable[[], Worker], options: Mapping[str, Any]) -> None:
         log_to_stderr((level or "info").upper())
         sys.exit(reload.supervise())
     worker = load()
+    enable_loggers()
     log_to_stderr((level or "info").upper())  # any earlier, it would disable the application's logging.basicConfig
     if level or not logging.getLogger("penstock").level:
         logging.getLogger("penstock").setLevel((level or "info").upper())

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import ExitStack, closing, suppress
 from typing import Literal
 
-from penstock._current import running
+from penstock._current import enable_loggers, running
 from penstock._handlers.binding import BoundHandler
 from penstock._handlers.periodic import Periodic
 from penstock._handlers.references import importing_module
@@ -211,6 +211,8 @@ class Worker(Handlers):
 
     def _start(self, loop: asyncio.AbstractEventLoop | None) -> None:
         settings, handlers, hooks = self._settings, self._resolve(), self._all_hooks()
+        if settings.owns_process:  # a start hook, or the imports of a child process, may configure logging again
+            hooks.start.append(enable_loggers)
         for each in handlers.values():
             if settings.processes and each.where == "thread" and not each.is_batch:
                 each.where = "process"
