@@ -119,6 +119,33 @@ def test_any_exception_fails_one_attempt_readably(kind: str, caplog: pytest.LogC
     assert max(map(len, caplog.messages)) < 20_000
 
 
+@pytest.mark.filterwarnings("error")
+def test_an_exception_is_recorded_if_its_source_cannot_be_read() -> None:
+    code = compile("raise ValueError('real cause')", "generated.py", "exec")
+    with worker_for("thread", lambda: exec(code, {"__name__": "generated", "__spec__": None})):
+        error = death_of(enqueue())[1]
+    assert error.startswith("ValueError: real cause")
+    assert 'File "generated.py", line 1' in error
+
+
+def test_a_child_process_records_a_traceback_of_the_main_script_if_warnings_are_errors(tmp_path: Path) -> None:
+    source = """
+    import penstock
+    worker = penstock.Worker(queues=["q"])
+
+    @worker.task("t", processes=True)
+    def fail():
+        raise ValueError("real cause")
+
+    if __name__ == "__main__":
+        worker.run()
+    """
+    with python(tmp_path, source, "-W", "error", "app.py"):
+        error = death_of(default_client().enqueue("q", "t", max_attempts=1))[1]
+    assert error.startswith("ValueError: real cause")
+    assert 'raise ValueError("real cause")' in error
+
+
 @pytest.mark.parametrize("borrowed", [False, True])
 def test_sys_exit_in_a_subtask_does_not_end_the_loop(borrowed: bool) -> None:
     worker = Worker(queues=["q"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import linecache
 import logging
 import os
 import pickle
@@ -40,6 +41,9 @@ class ChildSetup:
         return self._applied
 
     def _apply(self) -> Hooks:
+        # multiprocessing gives the main script no loader. Unless its source is cached, formatting a traceback warns
+        # about that, which raises an exception under `-W error`.
+        linecache.getlines(getattr(sys.modules["__main__"], "__file__", ""))
         _warnings.ignored.update(self._ignored_warnings)
         # Without a settings module, one of the application's modules may call settings.configure(), which works once.
         if self._django is not None and self._django.module:

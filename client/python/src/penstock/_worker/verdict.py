@@ -170,6 +170,9 @@ def _trace(error: BaseException) -> str:
         trace = trace.tb_next
     try:
         parts = traceback.format_exception(type(error), error, trace)
-    except BaseException:  # such as a __getattr__ that raises KeyError for __notes__
-        parts = [*traceback.format_tb(trace), f"{type(error).__qualname__}: {_message(error)}\n"]
+    except BaseException:  # such as a __getattr__ that raises KeyError for __notes__, or a failure to read the source
+        frames = [
+            (frame.f_code.co_filename, line, frame.f_code.co_name, "") for frame, line in traceback.walk_tb(trace)
+        ]
+        parts = [*traceback.format_list(frames), f"{type(error).__qualname__}: {_message(error)}\n"]
     return "".join(clean_middle(part, _TRACE_PART_MAX) for part in parts)
