@@ -227,6 +227,16 @@ func TestADeadTaskIsAnErrorWithItsStory(t *testing.T) {
 	}
 }
 
+func TestAWaitThatTimesOutPointsToExplain(t *testing.T) {
+	client := penstocktest.Start(t).Client()
+	id := must(client.Enqueue(t.Context(), "mail", "x", nil))(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if _, err := client.Wait(ctx, id); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "penstock explain "+id) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestUniqueKeysAndUpdates(t *testing.T) {
 	broker := penstocktest.Start(t)
 	client := broker.Client()

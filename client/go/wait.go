@@ -109,7 +109,10 @@ func (c *Client) waitFor(ctx context.Context, request *pb.WaitTaskRequest) (*Tas
 			if len(request.TaskId) >= uidLengthMin {
 				return "task " + request.TaskId + " (if Get does not find it, the relay has not enqueued its outbox row; check that its transaction has committed and that penstock-relay is running)"
 			}
-			return "task " + orDefault(request.TaskId, "by unique key")
+			if request.TaskId == "" {
+				return "task by unique key"
+			}
+			return "task " + request.TaskId + " (see `penstock explain " + request.TaskId + "`)"
 		}
 		if err := c.longCall(ctx, "TaskService/WaitTask", request, response, subject); err != nil {
 			return nil, err

@@ -104,8 +104,13 @@ def test_a_client_waits_for_its_broker_or_fails_fast(penstock_broker: TestBroker
 def test_results_and_ends_of_tasks_are_told(penstock_broker: TestBroker) -> None:
     with Client() as client:
         task = client.enqueue("mail", "t")
-        with pytest.raises(errors.DeadlineExceeded, match="is still available after 0.05 s"):
+        with pytest.raises(errors.DeadlineExceeded, match="is still available after 0.05 s: no connected worker"):
             client.wait(task, timeout=0.05)
+        later = client.enqueue("mail", "t", delay=3600)
+        with pytest.raises(
+            errors.DeadlineExceeded, match=f"is still scheduled after 0 s; see `penstock explain {later}`"
+        ):
+            client.wait(later, timeout=0)
         assert client.cancel(task, "a mistake")
         with pytest.raises(errors.TaskCancelled, match="was cancelled: a mistake"):
             task.wait()

@@ -863,9 +863,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   protected async finished(selector: Selector, options: CallSettings): ReturnType<Waits['wait']> {
     const task = await this.waits.wait(selector, waitTimeOf(options), options.signal);
     if (isFinished(task.state)) return task;
+    const why = task.waitingReason ? `: ${task.waitingReason}` : `; see \`penstock explain ${task.taskId}\``;
     const state = isUid(task.taskId)
       ? 'the relay has not enqueued its row; check that the transaction has committed and that penstock-relay runs'
-      : `it is ${task.state}`;
+      : `it is ${task.state}${why}`;
     throw new PenstockError('DEADLINE_EXCEEDED', `task ${task.taskId} is not finished yet: ${state}`);
   }
 

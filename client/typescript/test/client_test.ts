@@ -131,6 +131,15 @@ test('a call ends when its signal says so', async () => {
   await assert.rejects(client.wait(task.id, { timeout: 20 }), { code: 'DEADLINE_EXCEEDED' });
 });
 
+test('a wait that times out says why the task waits, or how to find out', async () => {
+  const task = await client.enqueue('unserved', 'a', 1);
+  await assert.rejects(client.wait(task.id, { timeout: 20 }), { message: /it is available: no connected worker/ });
+  const { id } = await client.enqueue('unserved', 'a', 1, { delay: '1h' });
+  await assert.rejects(client.wait(id, { timeout: 20 }), {
+    message: `task ${id} is not finished yet: it is scheduled; see \`penstock explain ${id}\``,
+  });
+});
+
 test('enqueues outlast a broker that goes away, and are stored once', async () => {
   const own = await TestBroker.start();
   await using other = new Client({ endpoint: own.endpoint });

@@ -12,7 +12,7 @@ from penstock._clock import monotonic
 from penstock._models import TaskInfo
 from penstock._new_task import NewTask
 from penstock._producer.frames import nobody
-from penstock._producer.waits import result_of
+from penstock._producer.waits import describe_waiting, result_of
 from penstock._proto import task_service_pb2 as pb
 from penstock._status import of_one_task, with_size_advice
 from penstock.errors import DeadlineExceeded, Error, NotFound
@@ -61,7 +61,9 @@ def resolve(
             if not info.finished:
                 info = yield lambda: client._wait(task_id, deadline, False)
     if not info.finished:
-        raise DeadlineExceeded(f"task {task_id} ({info.type}) is still {info.state} at the timeout")
+        raise DeadlineExceeded(
+            f"task {task_id} ({info.type}) is still {info.state} at the timeout{describe_waiting(info)}"
+        )
     return Fetched(result_of(info, wanted), task_id, False)
 
 

@@ -158,9 +158,13 @@ def awaited_result(task: models.TaskInfo, timeout: Seconds, wanted: Any) -> Any:
 
 def describe_unfinished(task: models.TaskInfo, timeout: Seconds) -> str:
     if task.queue:
-        return f"{_label(task)} is still {task.state} after {timeout} s"
+        return f"{_label(task)} is still {task.state} after {timeout} s{describe_waiting(task)}"
     advice = "check that its transaction has committed, and that penstock-relay is running"
     return f"the relay has not enqueued the outbox row {task.id} after {timeout} s; {advice}"
+
+
+def describe_waiting(task: models.TaskInfo) -> str:
+    return f": {task.waiting_reason}" if task.waiting_reason else f"; see `penstock explain {task.id}`"
 
 
 def _label(task: models.TaskInfo) -> str:
