@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import pickle
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -53,8 +54,10 @@ def test_a_lower_protocol_is_refused_until_the_broker_is_upgraded(broker: Broker
             lambda: next(client.watch("id")),
             worker.run,
         ):
-            with pytest.raises(errors.FailedPrecondition, match=REFUSAL):
+            with pytest.raises(errors.FailedPrecondition, match=REFUSAL) as raised:
                 call()
+            assert raised.exconly().startswith("penstock.errors.FailedPrecondition: ")
+            assert type(pickle.loads(pickle.dumps(raised.value))) is errors.FailedPrecondition
         assert set(broker.calls) == {"GetProtocol"}
         broker.protocol, broker.calls = 3, []
         client.enqueue("q", "t")

@@ -6,6 +6,8 @@ import pickle
 
 import pytest
 
+from penstock import errors
+
 RELEASED = {
     "_admin_models": "Queue",
     "_cache.models": "CacheLookup",
@@ -28,3 +30,9 @@ RELEASED = {
 @pytest.mark.parametrize(("module", "name"), RELEASED.items())
 def test_a_released_name_can_be_unpickled(module: str, name: str) -> None:
     assert pickle.loads(f"cpenstock.{module}\n{name}\n.".encode()).__module__ == f"penstock.{module}"
+
+
+@pytest.mark.parametrize("base", [getattr(errors, name) for name in errors.__all__])
+def test_errors_name_only_modules_that_stay(base: type[errors.Error]) -> None:
+    modules = {kind.__module__ for kind in base.__subclasses__() if kind.__module__.startswith("penstock._")}
+    assert modules <= {f"penstock.{module}" for module in RELEASED}

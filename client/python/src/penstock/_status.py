@@ -36,12 +36,14 @@ class NotTaken(errors.Unavailable):
     """The leader that it names, or empty. None: it was not reached."""
 
 
+@errors._hidden
 class WrongPort(errors.Unavailable):
     """The only endpoint has answered with HTTP/1.1 and never as a broker, so waiting does not help."""
 
     _not_sent = True
 
 
+@errors._hidden
 class TokenExpired(errors.Unavailable):
     """The broker has ended a stream or a wait because its token expired, which is routine."""
 

@@ -68,6 +68,14 @@ def _restore(kind: type[Error], args: tuple[Any, ...]) -> Error:
     return error
 
 
+def _hidden[Kind: Error](kind: type[Kind]) -> type[Kind]:
+    """Marks a subclass that only the library distinguishes. Tracebacks, pickles and stored failures name its base."""
+    base = kind.__bases__[0]
+    kind.__module__, kind.__name__, kind.__qualname__ = base.__module__, base.__name__, base.__qualname__
+    kind.__reduce__ = lambda self: (_restore, (base, self.args), vars(self))  # type: ignore[method-assign]
+    return kind
+
+
 class InvalidArgument(Error, ValueError):
     """A value is wrong; `field` names it. The same call will fail again."""
 

@@ -8,7 +8,7 @@ import enum
 from collections.abc import Callable
 from typing import Any, NoReturn
 
-from penstock.errors import PayloadError
+from penstock.errors import PayloadError, _hidden
 
 
 class Codec:
@@ -35,6 +35,7 @@ class Codec:
 Resolver = Callable[[Any], Codec]
 
 
+@_hidden
 class UnknownChoice(PayloadError):
     """A value that an Enum or a Literal lacks. A newer version of the code may have it."""
 

@@ -10,13 +10,14 @@ from typing import Any
 from penstock._codecs.base import Codec, reject
 from penstock._codecs.untyped import to_plain
 from penstock._files.models import File
-from penstock.errors import PayloadError
+from penstock.errors import PayloadError, _hidden
 
 _SCALARS = frozenset((str, int, float, bool, type(None)))
 _TABLE_ROWS_MIN = 8
 _SUGGESTION_DEPTH = 4
 
 
+@_hidden
 class MissingType(PayloadError):
     """Whoever knows where the type belongs catches this, and adds the line to write."""
 

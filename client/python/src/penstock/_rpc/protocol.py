@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from penstock._proto import admin_service_pb2 as pb
-from penstock.errors import Error, FailedPrecondition, Unimplemented
+from penstock.errors import Error, FailedPrecondition, Unimplemented, _hidden
 
 PATH = "AdminService/GetProtocol"
 REQUIRED = 2
 
 
+@_hidden
 class OutdatedBroker(FailedPrecondition):
     """The call was not sent."""
 

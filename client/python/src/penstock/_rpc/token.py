@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 from penstock._clock import monotonic
 from penstock._rpc.token_function import Renewal, TokenFunction, describe
-from penstock.errors import Cancelled, DeadlineExceeded, InvalidArgument, Unauthenticated
+from penstock.errors import Cancelled, DeadlineExceeded, InvalidArgument, Unauthenticated, _hidden
 
 FilePath = str | os.PathLike[str]
 TokenOption = str | Callable[[], str] | TokenFunction | None
@@ -31,6 +31,7 @@ _POLL = 0.1
 TOO_SLOW = "timed out waiting for the token function"
 
 
+@_hidden
 class TokenUnavailable(Unauthenticated):
     """The token function has failed, so nothing was sent."""
 
