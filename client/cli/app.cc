@@ -107,7 +107,7 @@ std::string WrongGlobals(const Globals& globals) {
 // An upgrade needs these commands before the brokers are upgraded, and so does a rollback.
 BrokerVersion BrokerVersionFor(const CLI::App& command) {
   const std::string& name = command.get_name();
-  return name == "status" || name == "cluster" || name == "backup" ? BrokerVersion::kAny : BrokerVersion::kCurrent;
+  return name == "cluster" || name == "backup" ? BrokerVersion::kAny : BrokerVersion::kCurrent;
 }
 
 // The command that was reached.

@@ -111,9 +111,10 @@ absl::Status CreateBackup(CommandContext& context, const v1::CreateBackupRequest
                       std::to_string(first.backup_id()), [&] { return text; });
 }
 
+// Never "ok": the previous release's broker marks no backup.
 Cell StatusOfBackup(const v1::Backup& backup) {
   if (backup.corrupt()) return {"corrupt", Style::kRed};
-  return backup.abandoned() ? Cell("abandoned", Style::kYellow) : Cell("ok");
+  return backup.abandoned() ? Cell("abandoned", Style::kYellow) : Cell("-");
 }
 
 absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& request) {
@@ -127,7 +128,7 @@ absl::Status ListBackups(CommandContext& context, const v1::ListBackupsRequest& 
                  {{.title = "CREATED", .right = true}, Relative(FromProto(backup.create_time()), context.Now())},
                  {{.title = "SIZE", .right = true}, FormatSize(backup.bytes())},
                  {{.title = "COMMIT", .right = true}, FormatCount(backup.commit_sequence())},
-                 {{.title = "STATUS"}, StatusOfBackup(backup)},
+                 {{.title = "STATUS", .hide_dashes = true}, StatusOfBackup(backup)},
                  {{.title = "VERSION", .optional = 1}, backup.version()},
                  {{.title = "LABEL", .shrink_to = 10}, backup.label()},
                  {{.title = "PATH", .shrink_to = 12, .optional = 1}, backup.path()}};

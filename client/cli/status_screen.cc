@@ -151,9 +151,6 @@ class Screen {
 
   // On a screen of fixed height, the findings take about a third of the rows.
   void AddFindings() {
-    if (status_.findings().empty()) {  // see HasProblems
-      for (const std::string& line : status_.broker().problems()) Line(Painted("  ! " + Printable(line), Style::kRed));
-    }
     uint64_t problems = 0;
     uint64_t notices = 0;
     for (const v1::Finding& finding : status_.findings()) {
@@ -282,10 +279,7 @@ std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOption
   return Screen(status, options).Render();
 }
 
-// `status` must also work during an upgrade, when the previous release's broker reports its problems only as lines.
-bool HasProblems(const v1::GetStatusResponse& status) {
-  return status.problem_count() > 0 || !status.broker().problems().empty();
-}
+bool HasProblems(const v1::GetStatusResponse& status) { return status.problem_count() > 0; }
 
 std::string WorkerTypesText(const v1::Worker& worker) {
   if (worker.withheld()) return "(withheld)";

@@ -54,15 +54,16 @@ class Standalone(TaskCase):
             f"task wait {self.task}",
             f"task cancel {self.task}",
             "queue purge q --yes",
+            "status",
         ):
             with self.subTest(line):
                 refused = self.cli(line)
                 self.assertEqual(refused.returncode, EXIT_PRECONDITION, refused.stderr)
                 self.assertIn(REFUSAL, refused.stderr)
         self.assert_nothing_changed()
-        self.assertIn("penstock-broker 0.1.0", self.cli("status").stdout)
         for line in ("backup create", "backup list", "backup verify 1"):
             self.assertEqual(self.cli(line).returncode, 0, line)
+        self.assertNotIn("STATUS", self.cli("backup list").stdout, "this broker does not know it")
 
     def test_the_worker_exits(self) -> None:
         config = self.configure_program(queues=["q"], handlers=[{"type": "c", "command": ["true"]}])

@@ -119,13 +119,6 @@ TEST_F(CommandsTest, StatusNeverCutsACommand) {
   EXPECT_THAT(Run({"status"}).out, HasSubstr(command + "\n"));
 }
 
-TEST_F(CommandsTest, StatusShowsTheProblemsOfThePreviousRelease) {
-  broker.status.mutable_broker()->add_problems("broker b is down");
-  const Ran ran = Run({"status"});
-  EXPECT_EQ(ran.code, 1);
-  EXPECT_THAT(ran.out, AllOf(StartsWith("PROBLEMS "), HasSubstr("  ! broker b is down\n")));
-}
-
 TEST_F(CommandsTest, StatusAsJson) { ExpectGolden("status.json", Run({"status", "-o", "json"}).out); }
 
 TEST_F(CommandsTest, NothingHasEscapeSequencesUnlessATerminalOrTheUserAsks) {

@@ -409,13 +409,13 @@ TEST_F(UsageTest, TheEnvironmentSetsWhatTheCommandLineDoesNot) {
 TEST_F(UsageTest, OnlyTheCommandsOfAnUpgradeWorkWithAnOlderBroker) {
   broker.Fail("GetProtocol", absl::UnimplementedError(""));
   for (const std::vector<std::string>& command : std::vector<std::vector<std::string>>{
-           {"enqueue", "mail", "mail.send"}, {"queue", "list"}, {"queue", "pause", "mail"}, {"limits"}}) {
+           {"enqueue", "mail", "mail.send"}, {"queue", "list"}, {"queue", "pause", "mail"}, {"status"}}) {
     const Ran ran = Run(command);
     EXPECT_EQ(ran.code, 6) << command[0];
     EXPECT_THAT(ran.err, ::testing::HasSubstr("upgrade the broker first"));
   }
   EXPECT_THAT(Calls(), ::testing::IsEmpty());
-  EXPECT_EQ(Run({"status"}).code, 0);
+  EXPECT_THAT(Run({"cluster", "status"}).err, Not(HasSubstr("upgrade the broker first")));
 }
 
 TEST_F(UsageTest, ExitCodesFollowTheStatusOfTheBroker) {
