@@ -56,36 +56,49 @@ bool MovesText(std::string_view character) {
          (character >= "\xe2\x81\xa6" && character <= "\xe2\x81\xa9");
 }
 
-// Takes the first character of `text`, or a byte that belongs to none; an escape sequence of a colour as a whole.
-std::string_view TakeCharacter(std::string_view* text) {
-  size_t size = std::max<size_t>(CharacterBytes(*text), 1);
-  if (text->starts_with("\x1b[")) size = std::min(text->find('m'), text->size() - 1) + 1;
-  const std::string_view character = text->substr(0, size);
-  text->remove_prefix(size);
-  return character;
-}
+struct Grapheme {
+  std::string_view text;
+  int width;
+};
 
-// An escape sequence takes no column, and an invalid byte takes one.
-int WidthOfOne(std::string_view character) {
-  utf8proc_int32_t code = 0;
-  const auto* const bytes = reinterpret_cast<const utf8proc_uint8_t*>(character.data());
-  return utf8proc_iterate(bytes, std::ssize(character), &code) > 0 ? utf8proc_charwidth(code) : 1;
+// Takes the first grapheme cluster of `text`, an invalid byte, or the whole escape sequence of a color.
+Grapheme TakeGrapheme(std::string_view* text) {
+  constexpr utf8proc_int32_t kEmojiPresentation = 0xFE0F;  // widens the character before it
+  const auto take = [text](size_t size, int width) {
+    const Grapheme taken = {text->substr(0, size), width};
+    text->remove_prefix(size);
+    return taken;
+  };
+  if (text->starts_with("\x1b[")) return take(std::min(text->find('m'), text->size() - 1) + 1, 0);
+  const auto* const bytes = reinterpret_cast<const utf8proc_uint8_t*>(text->data());
+  utf8proc_ssize_t size = 0;
+  utf8proc_int32_t previous = 0;
+  utf8proc_int32_t state = 0;
+  int width = 0;
+  while (size < std::ssize(*text)) {
+    utf8proc_int32_t code = 0;
+    const utf8proc_ssize_t length = utf8proc_iterate(bytes + size, std::ssize(*text) - size, &code);
+    if (length <= 0 || (size > 0 && utf8proc_grapheme_break_stateful(previous, code, &state))) break;
+    width += code == kEmojiPresentation ? 1 : utf8proc_charwidth(code);
+    size += length;
+    previous = code;
+  }
+  // A terminal draws a cluster in at most two columns.
+  return size == 0 ? take(1, 1) : take(static_cast<size_t>(size), std::min(width, 2));
 }
 
 // The longest front of `text` that takes at most `columns`.
 std::string_view Front(std::string_view text, int columns) {
   std::string_view rest = text;
   size_t size = 0;
-  while (!rest.empty() && (columns -= WidthOfOne(TakeCharacter(&rest))) >= 0) size = text.size() - rest.size();
+  while (!rest.empty() && (columns -= TakeGrapheme(&rest).width) >= 0) size = text.size() - rest.size();
   return text.substr(0, size);
 }
 
 // The longest end of `text` that takes at most `columns`.
 std::string_view Back(std::string_view text, int columns) {
   int width = WidthOf(text);
-  while (width > columns) width -= WidthOfOne(TakeCharacter(&text));
-  // An accent of what was taken away.
-  for (std::string_view rest = text; !rest.empty() && WidthOfOne(TakeCharacter(&rest)) == 0;) text = rest;
+  while (width > columns) width -= TakeGrapheme(&text).width;
   return text;
 }
 
@@ -95,7 +108,7 @@ std::string CutLine(std::string_view line, int columns) {
   std::string result = std::string(front) + std::string(kEllipsis);
   // Colours that end behind the cut still end.
   for (std::string_view rest = line.substr(front.size()); !rest.empty();) {
-    const std::string_view character = TakeCharacter(&rest);
+    const std::string_view character = TakeGrapheme(&rest).text;
     if (character[0] == '\x1b') result += character;
   }
   return result;
@@ -159,7 +172,7 @@ bool IsText(std::string_view bytes) {
 
 int WidthOf(std::string_view text) {
   int width = 0;
-  while (!text.empty()) width += WidthOfOne(TakeCharacter(&text));
+  while (!text.empty()) width += TakeGrapheme(&text).width;
   return width;
 }
 

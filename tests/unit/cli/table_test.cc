@@ -105,6 +105,28 @@ TEST(TableTest, WideCharactersAndAccentsKeepTheColumnsInLine) {
   EXPECT_EQ(CutLines("\u8acb\u6c42\u66f8\nab\n", 4), "\u8acb\u2026\nab\n");
 }
 
+TEST(TableTest, AGraphemeClusterIsMeasuredAndCutAsAWhole) {
+  for (const std::string wide : {
+           "\u1112\u1161\u11ab",                          // decomposed Korean
+           "\U0001f468\u200d\U0001f469\u200d\U0001f467",  // joined emoji
+           "\U0001f44d\U0001f3fd",                        // a skin tone
+           "\u2764\ufe0f",                                // emoji presentation
+           "1\ufe0f\u20e3",                               // a keycap
+           "\U0001f1f3\U0001f1f1",                        // a flag
+           "\u0e01\u0e33",                                // a Thai vowel with its own column
+       }) {
+    std::string five;
+    for (int i = 0; i < 5; ++i) five += wide;
+    EXPECT_EQ(WidthOf(Paint(five, Style::kRed, true)), 10) << wide;
+    const std::string cut = wide + "\u2026";
+    EXPECT_EQ(Cut(five, 4), cut);
+    Table table({{.title = "NAME", .shrink_to = 4}});
+    table.AddRow({five});
+    EXPECT_EQ(table.Render({.columns = 7, .headers = false}), std::string(wide).append(cut).append(wide) + "\n");
+  }
+  EXPECT_EQ(WidthOf("a\xff\xffz"), 4);
+}
+
 TEST(TableTest, ColoursTakeNoColumns) {
   Table table({{.title = "A"}, {.title = "B"}});
   table.AddRow({Cell("x", Style::kRed), "y"});
