@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -37,7 +38,7 @@ class JunitReader::Impl {
         parser_(XML_ParserCreate(encoding_.empty() ? nullptr : encoding_.c_str())) {
     XML_SetUserData(parser_, this);
     XML_SetXmlDeclHandler(parser_, [](void* self, const XML_Char*, const XML_Char* encoding, int) {
-      if (encoding != nullptr && Self(self)->encoding_.empty()) Self(self)->encoding_ = CutUtf8(encoding, 40);
+      if (encoding != nullptr && Self(self)->encoding_.empty()) Self(self)->Declare(encoding);
     });
     XML_SetElementHandler(
         parser_,
@@ -99,6 +100,14 @@ class JunitReader::Impl {
   }
   void Refuse(std::string_view why) { Stop(ErrorHere(why)); }
 
+  void Declare(std::string_view encoding) {
+    encoding_ = CutUtf8(encoding, 40);
+    // Only a byte order mark can precede the declaration. Expat checks that of UTF-16, but not the 3 bytes of UTF-8.
+    if (XML_GetCurrentByteIndex(parser_) == 3 && !absl::EqualsIgnoreCase(encoding_, "UTF-8")) {
+      Refuse(Explain(XML_ERROR_INCORRECT_ENCODING));
+    }
+  }
+
   absl::Status Error() const { return stopped_.ok() ? ErrorHere(Explain(XML_GetErrorCode(parser_))) : stopped_; }
 
   std::string Explain(XML_Error code) const {
@@ -110,9 +119,9 @@ class JunitReader::Impl {
       case XML_ERROR_SYNTAX:
       case XML_ERROR_INVALID_TOKEN:  // also for a byte that the encoding does not have
         return fmt::format("{}; expected XML in {}", XML_ErrorString(code),
-                           !encoding_.empty()    ? encoding_
-                           : cleaner_.is_utf16() ? "UTF-16"
-                                                 : "UTF-8");
+                           cleaner_.is_utf16() ? "UTF-16 without color codes or other control characters, or in UTF-8"
+                           : encoding_.empty() ? "UTF-8, or in UTF-16 with a byte order mark"
+                                               : encoding_);
       case XML_ERROR_NO_ELEMENTS:
       case XML_ERROR_UNCLOSED_TOKEN:
       case XML_ERROR_UNCLOSED_CDATA_SECTION:

@@ -79,14 +79,31 @@ TEST(JunitReaderTest, AColorCodeMayFollowAnyLatin1Letter) {
 
 TEST(JunitReaderTest, UnreadableBytesAreAnErrorThatNamesTheEncoding) {
   const std::string latin1 = "<testsuite name='Gr\xF6\xDF'/>";
-  EXPECT_EQ(Broken(latin1), "a.xml:1:20: not well-formed (invalid token); expected XML in UTF-8");
+  EXPECT_THAT(Broken(latin1), StartsWith("a.xml:1:20: not well-formed (invalid token); expected XML in UTF-8"));
   EXPECT_THAT(Broken(Declaring("US-ASCII") + latin1), EndsWith("expected XML in US-ASCII"));
   EXPECT_THAT(Broken(Declaring("windows-1252") + latin1), HasSubstr("unsupported encoding 'windows-1252'"));
   EXPECT_THAT(Broken(Declaring("UTF-16") + "<testsuite/>"),
               HasSubstr("declares the encoding 'UTF-16', but has another"));
   EXPECT_THAT(Broken(Utf16(u"\uFEFF<?xml version='1.0' encoding='UTF-8'?><testsuite/>", false)),
               HasSubstr("declares the encoding 'UTF-8', but has another"));
-  EXPECT_THAT(Broken(Utf16(u"\uFEFF<testsuite name='\xDC00'/>", false)), EndsWith("expected XML in UTF-16"));
+  EXPECT_THAT(Broken(Utf16(u"\uFEFF<testsuite name='\xDC00'/>", false)), HasSubstr("expected XML in UTF-16"));
+  for (const bool big_endian : {false, true}) {
+    EXPECT_THAT(Broken(Utf16(u"<testsuite/>", big_endian)), EndsWith("UTF-16 with a byte order mark"));
+    EXPECT_THAT(Broken(Utf16(u"\uFEFF<testsuite name='\x1B[0m'/>", big_endian)), HasSubstr("without color codes"));
+  }
+}
+
+TEST(JunitReaderTest, TheDeclarationMustMatchAUtf8ByteOrderMark) {
+  for (const size_t piece : {1, 1'000}) {
+    const auto read = [piece](const std::string& encoding) {
+      ReportBuilder builder{ReportLimits()};
+      return ReadInto(&builder, "a.xml", "\uFEFF" + Declaring(encoding) + "<testsuite name='café'/>", piece);
+    };
+    EXPECT_EQ(read("utf-8"), absl::OkStatus());
+    for (const std::string wrong : {"ISO-8859-1", "US-ASCII", "windows-1252"}) {
+      EXPECT_THAT(read(wrong).ToString(), HasSubstr("declares the encoding '" + wrong + "', but has another"));
+    }
+  }
 }
 
 TEST(JunitReaderTest, FilterTakesASuiteWithAllInIt) {
@@ -111,13 +128,13 @@ TEST(JunitReaderTest, PiecesMayBeCutAnywhere) {
 
 TEST(JunitReaderTest, BrokenXmlIsToldWithThePosition) {
   EXPECT_EQ(Broken("<testsuites>\n  <testsuite>\n  </testcase>\n"), "a.xml:3:5: mismatched tag");
-  EXPECT_EQ(Broken("tests: 4\n"), "a.xml:1:1: syntax error; expected XML in UTF-8");
+  EXPECT_THAT(Broken("tests: 4\n"), StartsWith("a.xml:1:1: syntax error; expected XML in UTF-8"));
   EXPECT_EQ(
       Broken("<testsuites/>\n<testsuites/>"),
       "a.xml:2:1: unexpected content after the end of the document; pass concatenated documents as separate files");
   EXPECT_EQ(Broken("<testsuites a='1' a='2'/>"), "a.xml:1:19: duplicate attribute");
-  EXPECT_EQ(Broken("<testsuite>a & b</testsuite>"),
-            "a.xml:1:15: not well-formed (invalid token); expected XML in UTF-8");
+  EXPECT_THAT(Broken("<testsuite>a & b</testsuite>"),
+              StartsWith("a.xml:1:15: not well-formed (invalid token); expected XML in UTF-8"));
   EXPECT_EQ(Broken("\n\n<testsuite>&bomb;</testsuite>"), "a.xml:3:12: undefined entity");
 }
 
