@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/time/clock.h"
@@ -11,6 +12,7 @@
 #include "common/grpc/grpc_time.h"
 #include "common/status_details.h"
 #include "common/units.h"
+#include "common/utf8.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -29,6 +31,29 @@ uint64_t MessageLimit(const std::string& message, size_t request_bytes) {
   unsigned long long limit = 0;
   if (std::sscanf(message.c_str() + message.find('(', at), "(%llu vs. %llu)", &bytes, &limit) != 2) return 0;
   return bytes == request_bytes ? limit : 0;
+}
+
+// The path of the first string field that is not UTF-8, which the broker could not parse. Empty if there is none.
+std::string FindInvalidText(const google::protobuf::Message& message) {
+  using google::protobuf::FieldDescriptor;
+  const google::protobuf::Reflection& reflection = *message.GetReflection();
+  std::vector<const FieldDescriptor*> fields;
+  reflection.ListFields(message, &fields);
+  for (const FieldDescriptor* field : fields) {
+    const bool repeated = field->is_repeated();
+    for (int i = 0; i < (repeated ? reflection.FieldSize(message, field) : 1); ++i) {
+      if (field->type() == FieldDescriptor::TYPE_STRING) {
+        const std::string text =
+            repeated ? reflection.GetRepeatedString(message, field, i) : reflection.GetString(message, field);
+        if (!IsUtf8(text)) return std::string(field->name());
+      } else if (field->type() == FieldDescriptor::TYPE_MESSAGE) {
+        const std::string inner = FindInvalidText(repeated ? reflection.GetRepeatedMessage(message, field, i)
+                                                           : reflection.GetMessage(message, field));
+        if (!inner.empty()) return std::string(field->name()) + (field->is_map() ? "" : "." + inner);
+      }
+    }
+  }
+  return "";
 }
 
 }  // namespace
@@ -137,8 +162,10 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const ClientOptions
   return std::unique_ptr<Connection>(new Connection(options, version, std::move(route)));
 }
 
-absl::Status Connection::Ask(size_t request_bytes, absl::Duration timeout,
+absl::Status Connection::Ask(const google::protobuf::Message& request, absl::Duration timeout,
                              absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc) {
+  if (const std::string field = FindInvalidText(request); !field.empty()) return InvalidField(field, "must be UTF-8");
+  const size_t request_bytes = request.ByteSizeLong();
   const absl::Duration deadline = ElapsedNow() + timeout;
   absl::Duration search_ends = ElapsedNow() + std::min(timeout / 2, kTakeover);
   absl::Status refusal;  // of the last broker that did not lead

@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/grpc/route.h"
 #include "common/status.h"
+#include "google/protobuf/message.h"
 #include "grpcpp/client_context.h"
 #include "penstock/v1/access_service.grpc.pb.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
@@ -56,7 +57,7 @@ class Connection {
                                 absl::Duration timeout = absl::ZeroDuration()) {
     if (timeout <= absl::ZeroDuration()) timeout = options_.timeout;
     Response response;
-    RETURN_IF_ERROR(Ask(request.ByteSizeLong(), timeout, [&](Way& way, grpc::ClientContext* context) {
+    RETURN_IF_ERROR(Ask(request, timeout, [&](Way& way, grpc::ClientContext* context) {
       return (way.stub<Stub>().*method)(context, request, &response);
     }));
     return response;
@@ -66,7 +67,7 @@ class Connection {
   template <class Stub, class Request, class Response, class Visit>
   absl::Status Read(std::unique_ptr<grpc::ClientReader<Response>> (Stub::*method)(grpc::ClientContext*, const Request&),
                     const Request& request, absl::Duration deadline, Visit visit) {
-    return Ask(request.ByteSizeLong(), deadline - ElapsedNow(), [&](Way& way, grpc::ClientContext* context) {
+    return Ask(request, deadline - ElapsedNow(), [&](Way& way, grpc::ClientContext* context) {
       const auto reader = (way.stub<Stub>().*method)(context, request);
       for (Response response; reader->Read(&response);) visit(response);
       return reader->Finish();
@@ -81,7 +82,7 @@ class Connection {
   Connection(const ClientOptions& options, BrokerVersion version, std::shared_ptr<Route> route)
       : options_(options), broker_version_(version), route_(std::move(route)) {}
 
-  absl::Status Ask(size_t request_bytes, absl::Duration timeout,
+  absl::Status Ask(const google::protobuf::Message& request, absl::Duration timeout,
                    absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc);
 
   const ClientOptions options_;

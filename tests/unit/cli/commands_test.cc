@@ -119,6 +119,21 @@ TEST_F(CommandsTest, StatusNeverCutsACommand) {
   EXPECT_THAT(Run({"status"}).out, HasSubstr(command + "\n"));
 }
 
+TEST_F(CommandsTest, TextThatIsNotUtf8IsRejectedBeforeItIsSent) {
+  const std::string latin1 = "M\xfcller";
+  const std::vector<std::pair<std::vector<std::string>, std::string>> cases = {
+      {{"task", "list", "--queue", "mail", "--group", latin1}, "group"},
+      {{"queue", "get", latin1}, "name"},
+      {{"task", "get", latin1}, "task_id"},
+      {{"explain", latin1}, "task_id"},
+      {{"backup", "verify", "1", "--folder", latin1}, "--folder"}};
+  for (const auto& [command, field] : cases) {
+    const Ran ran = Run(command);
+    EXPECT_EQ(ran.code, 2) << ran.err;
+    EXPECT_THAT(ran.err, HasSubstr(field + ": must be UTF-8"));
+  }
+}
+
 TEST_F(CommandsTest, StatusAsJson) { ExpectGolden("status.json", Run({"status", "-o", "json"}).out); }
 
 TEST_F(CommandsTest, NothingHasEscapeSequencesUnlessATerminalOrTheUserAsks) {
