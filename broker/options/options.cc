@@ -27,6 +27,8 @@
 namespace penstock::broker {
 namespace {
 
+constexpr std::string_view kNotLoopback = "does not count as loopback (only 'localhost', 127.0.0.0/8 and [::1] do)";
+
 // Of a message, what is not payload, result or headers: names, keys, ids and framing of one task.
 constexpr uint64_t kMessageOverhead = 64 << 10;
 // Sections, and an option, that `penstock limits` shows.
@@ -127,9 +129,9 @@ class Validator {
     }
     if (!http->IsLoopback() && !options_.http.allow_remote && !options_.insecure_allow_plaintext) {
       Add("http.address",
-          "{} can be reached from other machines, but metrics and health checks are served without TLS or "
+          "{} {}, and metrics and health checks are served without TLS or "
           "authentication. Listen on 127.0.0.1, or, if the network is trusted, set http.allow_remote",
-          http_address);
+          http_address, kNotLoopback);
     }
     if (grpc.ok() && grpc->port == http->port && grpc->port != 0 && grpc->host == http->host) {
       Add("http.address", "{} is already used by grpc.address; choose another port", http_address);
@@ -189,17 +191,17 @@ class Validator {
     const bool authenticates = !options_.access_file.empty() || !options_.tls.client_ca_file.empty();
     if (!options_.UsesTls() && !options_.insecure_allow_plaintext) {
       Add(std::move(option),
-          "{} can be reached from other machines, but TLS is not configured, so anyone on the network could {}. Set "
+          "{} {}, and TLS is not configured, so anyone on the network could {}. Set "
           "tls.cert and tls.key{}, listen on 127.0.0.1, or, if the network is trusted, pass "
           "--insecure-allow-plaintext (in a container, set PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
-          text, authenticates ? "read tokens and tasks in transit" : "read and run tasks",
+          text, kNotLoopback, authenticates ? "read tokens and tasks in transit" : "read and run tasks",
           authenticates ? "" : " together with access.file or tls.client_ca");
     } else if (options_.UsesTls() && !authenticates && !options_.insecure_allow_unauthenticated) {
       Add(std::move(option),
-          "{} can be reached from other machines, but callers are not authenticated, so anyone on the network could "
+          "{} {}, and callers are not authenticated, so anyone on the network could "
           "read and run tasks. Set access.file or tls.client_ca, listen on 127.0.0.1, or, if the network is trusted, "
           "pass --insecure-allow-unauthenticated (in a container, set PENSTOCK_INSECURE_ALLOW_UNAUTHENTICATED=true)",
-          text);
+          text, kNotLoopback);
     }
   }
 
@@ -293,10 +295,10 @@ class Validator {
     if (!link.ok() && !cluster.address.empty()) Add("cluster.address", "{}", ToStd(link.status().message()));
     if (link.ok() && !link->IsLoopback() && !any_tls && !options_.insecure_allow_plaintext) {
       Add("cluster.address",
-          "{} can be reached from other machines, so anyone on the network could copy all tasks. Set cluster.tls.ca, "
+          "{} {}, so anyone on the network could copy all tasks. Set cluster.tls.ca, "
           "cluster.tls.cert and cluster.tls.key, or, if the network is trusted, pass --insecure-allow-plaintext (in a "
           "container, set PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
-          JoinAddress(link->host, link->port));
+          JoinAddress(link->host, link->port), kNotLoopback);
     }
   }
 

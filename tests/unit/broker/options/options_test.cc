@@ -122,6 +122,12 @@ TEST(BrokerOptionsTest, ATlsPortForOtherMachinesNeedsAuthentication) {
   std::remove(file.c_str());
 }
 
+TEST(BrokerOptionsTest, ARejectedAddressNamesTheLoopbackHosts) {
+  const auto names_hosts = HasSubstr(":7000 does not count as loopback (only 'localhost', 127.0.0.0/8 and [::1] do)");
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.grpc.address = "localhots:7000"; }), names_hosts);
+  EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.http.address = "LOCALHOST:7000"; }), names_hosts);
+}
+
 TEST(BrokerOptionsTest, HalfOfTlsIsNamed) {
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.tls.certificate_file = "/nonexistent.pem"; }),
               AllOf(HasSubstr("tls.key: is required"), HasSubstr("tls.cert: '/nonexistent.pem' cannot be read")));
