@@ -93,6 +93,14 @@ class Protocol(PushCase):
             self.assert_unavailable(task)
             self.assertIn("the body is not stored", self.task_log(task))
 
+    def test_oversized_headers_are_named(self) -> None:
+        self.push()
+        for size, count in ((110_000, 1), (90_000, 3)):
+            task = self.send()
+            self.endpoint.next().write(b"HTTP/1.1 200 OK\r\n" + (b"A: " + b"a" * size + b"\r\n") * count)
+            self.assert_unavailable(task)
+            self.assertIn("headers exceed 100 KiB in one line or 256 KiB in total", self.task_log(task))
+
     def test_only_a_final_status_counts(self) -> None:
         self.push()
         for response in (b"", b"HTTP/1.1 100 Continue\r\n\r\n"):

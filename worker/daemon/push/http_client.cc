@@ -110,6 +110,12 @@ absl::Status HttpClient::ToStatus(CURLcode code) const {
     return absl::PermissionDeniedError(
         fmt::format("the address {} is neither public nor in allow_networks", transfer_.denied_address));
   }
+  // libcurl reports a header line over its limit as a lack of memory.
+  const bool in_headers = transfer_.header_bytes > 0 && !transfer_.headers_complete;
+  if (transfer_.header_bytes > kHeaderBytesMax || (code == CURLE_OUT_OF_MEMORY && in_headers)) {
+    return absl::UnavailableError(fmt::format("the response's headers exceed {} KiB in one line or {} KiB in total",
+                                              CURL_MAX_HTTP_HEADER >> 10, kHeaderBytesMax >> 10));
+  }
   // The detailed message about an invalid proxy would include its password.
   const bool detailed = error_[0] != '\0' && (options_.proxy.empty() || std::strchr(error_, '\'') == nullptr);
   const char* const message = detailed ? error_ : curl_easy_strerror(code);
