@@ -29,6 +29,6 @@ int main(int argc, char** argv) {
   if (status.ok()) status = PrintGreeting(**client, task);
   if (status.ok()) status = (*client)->InvalidateCacheFor(task).status();
   if (status.ok()) status = PrintGreeting(**client, task);
-  if (!status.ok()) std::cerr << status << std::endl;
+  if (!status.ok()) std::cerr << status.message() << std::endl;
   return status.ok() ? 0 : 1;
 }

@@ -11,7 +11,7 @@
 namespace {
 
 int Fail(const absl::Status& status) {
-  std::cerr << status << std::endl;
+  std::cerr << status.message() << std::endl;
   return 1;
 }
 

@@ -15,7 +15,7 @@ namespace {
 constexpr char kQueue[] = "letters";
 
 int Fail(const absl::Status& status) {
-  std::cerr << status << std::endl;
+  std::cerr << status.message() << std::endl;
   return 1;
 }
 

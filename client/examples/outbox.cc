@@ -51,7 +51,7 @@ int main(int argc, char** argv) {
   if (sqlite3_open_v2(argv[1], &db, SQLITE_OPEN_READWRITE, nullptr) == SQLITE_OK) uid = PlaceOrder(db);
   sqlite3_close(db);  // rolls back an open transaction
   if (!uid.ok()) {
-    std::cerr << uid.status() << '\n';
+    std::cerr << uid.status().message() << '\n';
     return 1;
   }
   std::cout << *uid << '\n';

@@ -16,7 +16,7 @@ namespace {
 constexpr char kQueue[] = "parcels";
 
 int Fail(const absl::Status& status) {
-  std::cerr << status << std::endl;
+  std::cerr << status.message() << std::endl;
   return 1;
 }
 

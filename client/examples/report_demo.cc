@@ -69,7 +69,7 @@ absl::StatusOr<ReportResult> SaveReport(penstock::Client& client, penstock::Task
 
 bool Print(const std::string& title, const std::string& path, const absl::StatusOr<ReportResult>& report) {
   if (!report.ok()) {
-    std::cout << title << ": no report: " << report.status() << "\n";
+    std::cout << title << ": no report: " << report.status().message() << "\n";
     return false;
   }
   std::cout << fmt::format("{:<32} {:>4} tests {:>4} passed {:>3} failed {:>3} skipped {:>8.3f} s  {}\n", title,
@@ -128,6 +128,6 @@ int main(int argc, char** argv) {
   // Parent directories distinguish files with the same name.
   for (std::string& file : files) file = std::filesystem::absolute(file).lexically_normal().string();
   const absl::Status status = Run(broker, std::filesystem::absolute(out).lexically_normal(), files);
-  if (!status.ok()) std::cerr << "report_demo: " << status << "\n";
+  if (!status.ok()) std::cerr << "report_demo: " << status.message() << "\n";
   return status.ok() ? 0 : 1;
 }

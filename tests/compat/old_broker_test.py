@@ -65,6 +65,11 @@ class Standalone(TaskCase):
             self.assertEqual(self.cli(line).returncode, 0, line)
         self.assertNotIn("STATUS", self.cli("backup list").stdout, "this broker does not know it")
 
+    def test_the_demo_prints_a_plain_error(self) -> None:
+        (self.files / "a.xml").write_text("<testsuite/>")
+        refused = run(BIN / "report_demo", "--broker", self.endpoint, "--out", self.files, self.files / "a.xml")
+        self.assertRegex(refused.stderr, f"{REFUSAL}, and in a cluster all brokers\n$")
+
     def test_the_worker_exits(self) -> None:
         config = self.configure_program(queues=["q"], handlers=[{"type": "c", "command": ["true"]}])
         refused = run(BIN / "penstock-worker", "--config", config)

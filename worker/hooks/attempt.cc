@@ -14,7 +14,7 @@ bool DiedOfAttempt(const FailureHooks& hooks, const TaskDelivery& task) {
   if (info.ok()) return info->state == TaskState::kDead && info->attempt <= task.attempt;
   LogFor("worker").error(
       "cannot confirm that a task is dead, so on_dead does not run; use OnDeadEvent task={} reason=\"{}\"",
-      task.id.ToString(), info.status().ToString());
+      task.id.ToString(), info.status().ToString(absl::StatusToStringMode::kWithNoExtraData));
   return false;
 }
 

@@ -74,10 +74,10 @@ absl::Status Upserter::UpsertAll(Client& client, const ClientOptions& options, s
         LogFor("worker").error(
             "cannot store a periodic task; grant this worker the permissions administer and read-payloads for its "
             "queue, or upsert the schedule in a deploy step schedule={} reason=\"{}\"",
-            schedule.name, status.ToString());
+            schedule.name, status.ToString(absl::StatusToStringMode::kWithNoExtraData));
       } else if (!status.ok()) {
         LogFor("worker").warn("cannot store a periodic task; retrying schedule={} reason=\"{}\"", schedule.name,
-                              status.ToString());
+                              status.ToString(absl::StatusToStringMode::kWithNoExtraData));
         pending.push_back(schedule);
       }
     }

@@ -12,7 +12,7 @@ int main(int argc, char** argv) {
   const auto client = penstock::Client::Connect(argv[1]);
   const auto greeting = client.ok() ? kGreet.Fetch(**client, argv[2], absl::Minutes(5)) : client.status();
   if (!greeting.ok()) {
-    std::cerr << greeting.status() << "\n";
+    std::cerr << greeting.status().message() << "\n";
     return 1;
   }
   std::cout << *greeting << "\n";

@@ -12,7 +12,7 @@ int main(int argc, char** argv) {
   penstock::Worker worker({.broker = argv[1], .queues = {kGreet.queue()}});
   kGreet.Handle(worker, Greet);
   if (const absl::Status status = worker.Run(); !status.ok()) {
-    std::cerr << status << "\n";
+    std::cerr << status.message() << "\n";
     return 1;
   }
 }
