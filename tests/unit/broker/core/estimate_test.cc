@@ -382,6 +382,33 @@ TEST(EstimateTest, TheTimeBeforeTheFirstWorkerCameDoesNotCountAsSlowWork) {
   EXPECT_GE(estimate.high, plant.finished() - asked);
 }
 
+// In the next two tests, the idle time is shorter than the gap between updates that shows an idle queue.
+TEST(EstimateTest, AShortPauseDoesNotCountAsSlowWork) {
+  Plant plant(1, {.workers = 2, .slots = 4, .groups = 20, .run = 100, .gap = 5 * kMilli});
+  plant.Enqueue(100, 1);
+  plant.Run();
+  plant.Tell(QueueVerb::kPause);
+  plant.Enqueue(8'000, 4);
+  EXPECT_FALSE(plant.DrainedIn().known());
+  plant.StandStill(kSecond);
+  plant.Tell(QueueVerb::kResume);
+  plant.Run(plant.now() + 200 * kMilli);
+  const SpanEstimate estimate = plant.DrainedIn();
+  const Time asked = plant.now();
+  plant.Run();
+  EXPECT_TRUE(!estimate.known() || estimate.low <= plant.finished() - asked) << estimate.low;
+}
+
+TEST(EstimateTest, AShortWaitForTheFirstWorkerDoesNotCountAsSlowWork) {
+  Plant plant(1, {.workers = 0, .slots = 8, .groups = 20, .run = 100, .gap = 5 * kMilli});
+  plant.Enqueue(8'000, 4);
+  EXPECT_FALSE(plant.DrainedIn().known());
+  plant.StandStill(kSecond);
+  plant.AddWorker();
+  plant.Run(plant.now() + 200 * kMilli);
+  EXPECT_FALSE(plant.DrainedIn().known());
+}
+
 TEST(EstimateTest, ALongDrainIsNotEstimatedFromItsLastMoment) {
   Plant plant(1, {.workers = 2, .slots = 4, .groups = 20, .run = 100, .gap = 5 * kMilli});
   plant.Enqueue(40'000, 20);
@@ -393,6 +420,7 @@ TEST(EstimateTest, ALongDrainIsNotEstimatedFromItsLastMoment) {
     plant.Run(plant.now() + 600 * kMilli);
     const SpanEstimate estimate = plant.DrainedIn();
     if (const Span age = plant.now() - begin; age > 8 * kSecond && age < 18 * kSecond) {
+      EXPECT_TRUE(estimate.known()) << age;
       told.emplace_back(plant.now(), estimate);
     }
   }
