@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "broker/storage/disk/backup_repository.h"
+#include "broker/storage/disk/io_error_guard.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "common/logging.h"
 #include "fmt/format.h"
@@ -131,6 +132,23 @@ TEST_F(RocksDbIoErrorTest, WriteRacesWithAFailedSyncOfAClosedWal) {
   EXPECT_FALSE(racing_write.ok()) << "a write was acknowledged although the WAL before it is not durable";
   EXPECT_TRUE(absl::IsResourceExhausted(Commit()));
   ExpectRecovery();
+}
+
+// RocksDB would abort if a write that had already appended to the current WAL synced the closed one again.
+TEST_F(RocksDbIoErrorTest, FailedSyncOfAClosedWalIsReportedAtTheCurrentWal) {
+  const std::string path = folder_ / "db";
+  std::filesystem::create_directory(path);
+  int errors = 0;
+  const auto guard = NewIoErrorGuard(
+      env_.get(), path, [&](const rocksdb::Status&) { ++errors; }, [] { return true; });
+  std::unique_ptr<rocksdb::WritableFile> closed;
+  std::unique_ptr<rocksdb::WritableFile> current;
+  ASSERT_TRUE(guard->NewWritableFile(path + "/1.log", &closed, {}).ok());
+  ASSERT_TRUE(guard->NewWritableFile(path + "/2.log", &current, {}).ok());
+  files_->Fail({"sync *.log", ENOSPC});
+  EXPECT_TRUE(closed->Sync().ok());
+  EXPECT_EQ(errors, 1);
+  EXPECT_FALSE(current->Sync().ok());
 }
 
 TEST_F(RocksDbIoErrorTest, FlushIsRetriedAfterANewWalCouldNotBeCreated) {
