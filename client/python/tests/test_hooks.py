@@ -136,7 +136,7 @@ def test_start_and_stop_hooks_share_the_loop_of_the_handlers(penstock_broker: Te
     assert len(set(loops.values())) == 1
 
 
-def test_mistakes_fail_before_the_first_task(refusing_endpoint: str) -> None:
+def test_mistakes_fail_before_the_first_task(penstock_broker: TestBroker) -> None:
     worker: Any = Worker(queues=["q"])
     worker.handler("t")(lambda: None)
     with pytest.raises(TypeError, match=r"must be callable as f\(context, failure\)"):
@@ -153,7 +153,7 @@ def test_mistakes_fail_before_the_first_task(refusing_endpoint: str) -> None:
         "at least 8 MiB": {"processes": True, "max_memory_per_child": 200_000},
         "concurrency sets their number": {"processes": 4},
         "must be HOST:PORT": {"health_address": "8080"},
-        "cannot listen on": {"health_address": refusing_endpoint},
+        "cannot listen on": {"health_address": penstock_broker.endpoint},
     }
     for message, options in cases.items():
         with pytest.raises(errors.InvalidArgument, match=message):
