@@ -100,7 +100,11 @@ class Mailbox {
   }
   // There is something that the engine should be woken for.
   bool Ready() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  absl::Duration ElapsedNow() const { return clock_.Read().elapsed; }
+  // Callers' deadlines and the engine's speed are in real time, also when a user's test advances the clock.
+  absl::Duration ElapsedNow() const {
+    const Now now = clock_.Read();
+    return now.elapsed - now.skipped;
+  }
   double RateNow() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) { return rate_.At(ElapsedNow()); }
 
   const MailboxLimits limits_;

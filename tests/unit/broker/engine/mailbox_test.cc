@@ -177,6 +177,22 @@ TEST(MailboxTest, WorkersAreNotKeptOutByTheNumberOfOtherCommands) {
   EXPECT_EQ(more, 26) << "a quarter more than the limit";
 }
 
+TEST(MailboxTest, TimeThatAUsersTestSkipsDoesNotExpireCommands) {
+  struct SkippingClock : Clock {
+    Now Read() const override { return now; }
+    Now now;
+  } clock;
+  Mailbox mailbox({.bytes = kMax}, clock);
+  clock.now.elapsed = clock.now.skipped = absl::Hours(1);
+  ASSERT_TRUE(mailbox.Put(Status(1), 10, absl::Seconds(30)).ok());
+  ASSERT_TRUE(mailbox.Put(Status(2), 10, absl::Seconds(5)).ok());
+  clock.now.skipped += absl::Hours(1);
+  clock.now.elapsed += absl::Hours(1) + absl::Seconds(10);
+  const Mailbox::Taken taken = mailbox.Take(absl::ZeroDuration(), kAll);
+  EXPECT_EQ(Numbers(taken.commands), std::vector<uint64_t>{1});
+  EXPECT_EQ(taken.expired, std::vector{Ticket(2)});
+}
+
 TEST(MailboxTest, WhatWorkersSaidIsCounted) {
   Mailbox mailbox({.bytes = kMax}, SystemClock());
   ASSERT_TRUE(mailbox.Put(Enqueue(1), 10).ok());
