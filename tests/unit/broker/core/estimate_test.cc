@@ -382,15 +382,14 @@ TEST(EstimateTest, TheTimeBeforeTheFirstWorkerCameDoesNotCountAsSlowWork) {
   EXPECT_GE(estimate.high, plant.finished() - asked);
 }
 
-// In the next two tests, the idle time is shorter than the gap between updates that shows an idle queue.
-TEST(EstimateTest, AShortPauseDoesNotCountAsSlowWork) {
+TEST(EstimateTest, APauseOfABusyQueueDoesNotCountAsSlowWork) {
   Plant plant(1, {.workers = 2, .slots = 4, .groups = 20, .run = 100, .gap = 5 * kMilli});
-  plant.Enqueue(100, 1);
-  plant.Run();
-  plant.Tell(QueueVerb::kPause);
   plant.Enqueue(8'000, 4);
   EXPECT_FALSE(plant.DrainedIn().known());
-  plant.StandStill(kSecond);
+  plant.Run(plant.now() + 200 * kMilli);
+  plant.Tell(QueueVerb::kPause);
+  plant.Run();
+  plant.StandStill(10 * kSecond);
   plant.Tell(QueueVerb::kResume);
   plant.Run(plant.now() + 200 * kMilli);
   const SpanEstimate estimate = plant.DrainedIn();
@@ -399,6 +398,7 @@ TEST(EstimateTest, AShortPauseDoesNotCountAsSlowWork) {
   EXPECT_TRUE(!estimate.known() || estimate.low <= plant.finished() - asked) << estimate.low;
 }
 
+// The wait is shorter than the gap between updates that shows an idle queue.
 TEST(EstimateTest, AShortWaitForTheFirstWorkerDoesNotCountAsSlowWork) {
   Plant plant(1, {.workers = 0, .slots = 8, .groups = 20, .run = 100, .gap = 5 * kMilli});
   plant.Enqueue(8'000, 4);
