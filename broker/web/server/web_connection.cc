@@ -82,6 +82,7 @@ class WebConnection::Current final : public Exchange {
     }
     // The library does not look at a connection that waits.
     if (gone_.empty()) {
+      loop_->Unwatch(connection->fd_);
       loop_->Watch(connection->fd_, EPOLLIN | EPOLLRDHUP | EPOLLET, [this] {
         if (!gone_.empty() && HasDisconnected()) OnHangUp();
       });
@@ -97,6 +98,10 @@ class WebConnection::Current final : public Exchange {
   void ReadBody(BodyReader its_reader) override {
     if (connection == nullptr) return Soon([on_end = std::move(its_reader.on_end)] { on_end(false); });
     reader = std::move(its_reader);
+    // The library misses a FIN that arrives together with data, because it stops reading after a short read.
+    loop_->Watch(connection->fd_, EPOLLRDHUP | EPOLLET, [this] {
+      if (stage == Stage::kHandled) connection->Cut();
+    });
     connection->Resume();
   }
   void ResumeBody() override {

@@ -74,6 +74,17 @@ class Uploads(HttpFileCase):
             connection.close()
             self.await_nothing_stored()
 
+    def test_a_disconnect_that_arrives_with_the_last_data_is_noticed(self) -> None:
+        self.on_disk()
+        self.configure("q")
+        connection = self.connect(head(CHUNKED) + chunk(DATA[:MIB]))
+        self.await_stored(MIB)
+        # The data and the FIN leave in one segment.
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+        connection.sendall(chunk(b"x"))
+        connection.close()
+        self.await_nothing_stored()
+
     def test_an_oversized_file_is_rejected_at_once(self) -> None:
         self.on_disk("--limits.file", "2MiB")
         self.configure("q")
