@@ -89,7 +89,7 @@ for program in penstock-broker penstock-worker penstock-relay penstock; do
   expect "/lib/$program/runtime/libstdc++.so.6" in_debian ldd "/usr/bin/$program"
   expect 'GCC RUNTIME LIBRARY EXCEPTION' in_debian cat "/usr/share/doc/$program/copyright.libraries"
   search_path=$(patchelf --print-rpath "$folder/usr/bin/$program")
-  [[ "$search_path" == "\$ORIGIN/../lib/$program/runtime" ]] || fail "$program looks for libraries in $search_path."
+  [[ "$search_path" == "/usr/lib/$program/runtime" ]] || fail "$program looks for libraries in $search_path."
 done
 expect 'penstock penstock 700' in_debian stat --format='%U %G %a' /var/lib/penstock
 expect 'root games 750' in_debian stat --format='%U %G %a' /var/lib/penstock-worker
