@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """A rolling upgrade under load from a release to this build, with one and with two partitions.
 
-The load uses the release's C++ libraries. While versions are mixed, each version leads the other and copies its
-store, and this build takes over after a crash.
+The load uses the release's C++ libraries. While versions are mixed, this build follows the release and copies its
+store, and takes over after a crash. The crashed broker then needs the upgrade to open its copy.
 """
 
 import argparse
@@ -23,6 +23,7 @@ from poison import PoisonedQueue
 from steady_load import SteadyLoad, broken_promises
 
 COPIED = "a copy of the leader's store has arrived"
+TOO_NEW = "cannot be opened by this version of Penstock"
 LOAD_SOURCE = "tests/cluster/steady_load.cc"
 
 
@@ -58,10 +59,12 @@ class RollingUpgrade(ClusterCase):
         self.cluster.setup["programs"] = str(BIN)
         poisoned = PoisonedQueue(self)
         poisoned.make_suspects()
-        self.start("a", self.old)
-        self.lead("b", "c")
-        self.exercise("a", self.old)
+        self.outgrow_logs()
+        cluster.setup["programs"] = str(self.old)
+        cluster.start("a")
+        until("the old broker refuses the copy of an upgraded store", lambda: TOO_NEW in cluster.log("a"))
         self.upgrade("a")
+        self.lead("b", "c")
         self.lead("a", "b")
 
         self.has(*self.tasks)
