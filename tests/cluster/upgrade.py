@@ -52,7 +52,7 @@ class RollingUpgrade(ClusterCase):
         self.upgrade("c")
         status, demand = self.http("c", f"/demand?queue={queues[0]}.kept")
         self.assertTrue(status == 200 and '"tasks": 1,' in demand, demand)
-        self.exercise("c", BIN)
+        self.copy_from_the_release("c")
         self.upgrade("b")
         cluster.end("a")
         self.await_flow()
@@ -69,6 +69,7 @@ class RollingUpgrade(ClusterCase):
 
         self.has(*self.tasks)
         poisoned.assert_only_the_culprit_dies()
+        self.read_tasks_with_the_old_cli()
         for load in self.loads:
             self.assertEqual(broken_promises(load.finish()), [])
         cluster.end(*cluster.brokers, how=signal.SIGTERM)
@@ -80,17 +81,20 @@ class RollingUpgrade(ClusterCase):
         self.cluster.end(name, how=signal.SIGTERM)
         self.start(name, BIN)
 
-    def exercise(self, name, programs):
-        """The broker is the only one of its version, so whichever broker it deals with has the other version."""
+    def copy_from_the_release(self, name):
+        """The broker is the only upgraded one, so whichever broker it deals with runs the release."""
         cluster = self.cluster
         cluster.setup["programs"] = str(self.old)  # the new CLI refuses old brokers
         cluster.lose_disk(name)
         self.outgrow_logs()
         copies = cluster.log(name).count(COPIED)
-        self.start(name, programs)
+        self.start(name, BIN)
         until(f"{name} has copied each store", lambda: cluster.log(name).count(COPIED) >= copies + len(self.queues))
-        cluster.setup["programs"] = str(self.old)
-        for asked in cluster.brokers:
+        self.read_tasks_with_the_old_cli()
+
+    def read_tasks_with_the_old_cli(self):
+        self.cluster.setup["programs"] = str(self.old)
+        for asked in self.cluster.brokers:
             self.ok("task", "get", *self.tasks, "--timeout", "2m", at=asked)
 
     def outgrow_logs(self):

@@ -14,6 +14,7 @@ from harness.broker import Case
 from harness.messages import Json, lease_of
 from harness.paths import BIN
 from harness.tiers import main
+from harness.waiting import until
 from http_case import CHUNKED, DATA, EXPECT, KIB, MIB, HttpFileCase, chunk, head, response_on
 
 
@@ -83,7 +84,8 @@ class Uploads(HttpFileCase):
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
         connection.sendall(chunk(b"x"))
         connection.close()
-        self.await_nothing_stored()
+        # After a minute, the limit on a stalled body deletes the upload anyway.
+        until("the upload is deleted", lambda: self.count("storedBytes") == 0, seconds=45)
 
     def test_an_oversized_file_is_rejected_at_once(self) -> None:
         self.on_disk("--limits.file", "2MiB")
