@@ -35,6 +35,15 @@ def version() -> str:
     return found.group(1)
 
 
+def write_constants(descriptor_set: Path) -> None:
+    """A module loads much faster than importlib.metadata and importlib.resources do."""
+    from google.protobuf.descriptor_pb2 import FileDescriptorSet
+
+    files = tuple(file.SerializeToString() for file in FileDescriptorSet.FromString(descriptor_set.read_bytes()).file)
+    module = f"__version__ = {version()!r}\nDESCRIPTORS: tuple[bytes, ...] = {files!r}\n"
+    (GENERATED / "_built.py").write_text(module, encoding="utf-8")
+
+
 def generate() -> None:
     """Makes descriptors, from which _proto/_pool.py makes classes, and type stubs for them."""
     from grpc_tools import protoc
@@ -53,7 +62,7 @@ def generate() -> None:
             f"-I{own}",
             f"-I{google}",
             "--include_imports",
-            f"--descriptor_set_out={GENERATED / 'api.binpb'}",
+            f"--descriptor_set_out={stubs / 'api.binpb'}",
             f"--pyi_out={stubs}",
             "error_details.proto",
             *files,
@@ -61,6 +70,7 @@ def generate() -> None:
     )
     if code != 0:
         sys.exit("penstock: protoc failed")
+    write_constants(stubs / "api.binpb")
     for file in [*files, "error_details.proto"]:
         name = Path(file).stem + "_pb2"
         # All modules are in one folder of this package, whatever folders the files were in.

@@ -69,7 +69,7 @@ atexit.register(client.submit, "q", "t", key="k" * 1000)
     assert "an enqueue failed" in stderr
 
 
-@pytest.mark.parametrize("before_patching", ["", "import penstock; penstock.default_client()"])
+@pytest.mark.parametrize("before_patching", ["", "import penstock; penstock.default_client(), penstock.Worker"])
 def test_clients_and_workers_cooperate_with_gevent(penstock_broker: TestBroker, before_patching: str) -> None:
     run(f"""
 {before_patching}

@@ -5,11 +5,11 @@ from pkgutil import extend_path
 # Stubs that users generate from proto/ are penstock.v1, in a folder of theirs.
 __path__ = extend_path(__path__, __name__)
 
-from penstock import errors
-from penstock._admin.admin import Part, ScheduleSettings, Times
-from penstock._admin.admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
-from penstock._admin.admin_client import Bulk, Queues, Schedules, Throttles
-from penstock._admin_models import (
+lazy from penstock import errors
+lazy from penstock._admin.admin import Part, ScheduleSettings, Times
+lazy from penstock._admin.admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
+lazy from penstock._admin.admin_client import Bulk, Queues, Schedules, Throttles
+lazy from penstock._admin_models import (
     Backoff,
     BulkAction,
     BulkJob,
@@ -40,18 +40,18 @@ from penstock._admin_models import (
     ThrottleRate,
     ThrottleSettings,
 )
-from penstock._cache.models import CacheLookup, Fetched
-from penstock._cache.policy import CachePolicy
-from penstock._codecs.resolve import register_codec
-from penstock._context import Context
-from penstock._current import TaskLogFilter, current_task
-from penstock._dead_events import DeadEvent
-from penstock._files.models import Destination, File, FileLink, FileSource, Readable, StoredFile, Upload, Writable
-from penstock._files.readers import AsyncFileReader, FileReader
-from penstock._handlers.registry import Handlers
-from penstock._health import Health
-from penstock._hooks import Failure
-from penstock._models import (
+lazy from penstock._cache.models import CacheLookup, Fetched
+lazy from penstock._cache.policy import CachePolicy
+lazy from penstock._codecs.resolve import register_codec
+lazy from penstock._context import Context
+lazy from penstock._current import TaskLogFilter, current_task
+lazy from penstock._dead_events import DeadEvent
+lazy from penstock._files.models import Destination, File, FileLink, FileSource, Readable, StoredFile, Upload, Writable
+lazy from penstock._files.readers import AsyncFileReader, FileReader
+lazy from penstock._handlers.registry import Handlers
+lazy from penstock._health import Health
+lazy from penstock._hooks import Failure
+lazy from penstock._models import (
     Attempt,
     AttemptOutcome,
     Changed,
@@ -76,38 +76,38 @@ from penstock._models import (
     WaitReason,
     WorkflowStop,
 )
-from penstock._new_task import NewTask
-from penstock._options import CallOptions, EnqueueOptions
-from penstock._outcome import Cancelled, Reject, Release, Result, Retry, Snooze
-from penstock._output.models import OutputEnd, OutputEvent, OutputItem, OutputRestart, StreamLink
-from penstock._output.reader import AsyncOutputStream, OutputStream
-from penstock._producer.async_client import AsyncClient
-from penstock._producer.client import Client
-from penstock._producer.defaults import default_client
-from penstock._producer.operations import FinishedState, TaskChange, TaskFilter
-from penstock._producer.outgoing import on_enqueue
-from penstock._rpc.async_stream import AsyncStream
-from penstock._rpc.connection import Endpoint
-from penstock._rpc.streams import Stream
-from penstock._spool.directory import SpoolStatus
-from penstock._task import Task
-from penstock._task_id import AsyncTaskId, TaskId
-from penstock._times import Seconds
-from penstock._tls import Tls
-from penstock._transactional.enqueue import aenqueue_all_in, aenqueue_in, enqueue_all_in, enqueue_in
-from penstock._transactional.row import OutboxRow, outbox_row
-from penstock._version import __version__
-from penstock._warnings import ignore_warning
-from penstock._worker.worker import Worker
-from penstock._worker.worker_core import CancelReason
-from penstock._workflows.builder import Workflow
-from penstock._workflows.exceptions import ChildFailed, StepFailed, StepInterrupted, Suspended
-from penstock._workflows.graph import Step, StepOptions
-from penstock._workflows.models import Signal, StepInfo, UnreadSignal, ValueView, WorkflowInfo
-from penstock._workflows.results import AsyncMapResults, MapResults
-from penstock._workflows.selection import After, OnSignal, Selected
-from penstock._workflows.steps import AsyncSteps, Steps
-from penstock.errors import Error
+lazy from penstock._new_task import NewTask
+lazy from penstock._options import CallOptions, EnqueueOptions
+lazy from penstock._outcome import Cancelled, Reject, Release, Result, Retry, Snooze
+lazy from penstock._output.models import OutputEnd, OutputEvent, OutputItem, OutputRestart, StreamLink
+lazy from penstock._output.reader import AsyncOutputStream, OutputStream
+lazy from penstock._producer.async_client import AsyncClient
+lazy from penstock._producer.client import Client
+lazy from penstock._producer.defaults import default_client
+lazy from penstock._producer.operations import FinishedState, TaskChange, TaskFilter
+lazy from penstock._producer.outgoing import on_enqueue
+lazy from penstock._proto._built import __version__
+lazy from penstock._rpc.async_stream import AsyncStream
+lazy from penstock._rpc.connection import Endpoint
+lazy from penstock._rpc.streams import Stream
+lazy from penstock._spool.directory import SpoolStatus
+lazy from penstock._task import Task
+lazy from penstock._task_id import AsyncTaskId, TaskId
+lazy from penstock._times import Seconds
+lazy from penstock._tls import Tls
+lazy from penstock._transactional.enqueue import aenqueue_all_in, aenqueue_in, enqueue_all_in, enqueue_in
+lazy from penstock._transactional.row import OutboxRow, outbox_row
+lazy from penstock._warnings import ignore_warning
+lazy from penstock._worker.worker import Worker
+lazy from penstock._worker.worker_core import CancelReason
+lazy from penstock._workflows.builder import Workflow
+lazy from penstock._workflows.exceptions import ChildFailed, StepFailed, StepInterrupted, Suspended
+lazy from penstock._workflows.graph import Step, StepOptions
+lazy from penstock._workflows.models import Signal, StepInfo, UnreadSignal, ValueView, WorkflowInfo
+lazy from penstock._workflows.results import AsyncMapResults, MapResults
+lazy from penstock._workflows.selection import After, OnSignal, Selected
+lazy from penstock._workflows.steps import AsyncSteps, Steps
+lazy from penstock.errors import Error
 
 __all__ = [
     "After",

@@ -17,6 +17,11 @@ monotonic = _real("monotonic")
 _wall = _real("time")
 
 
+def real_class[T](kind: type[T]) -> type[T]:
+    """The class of `datetime` itself. A module may be imported while freezegun has put a subclass in its place."""
+    return next(base for base in kind.__mro__ if base.__module__ == "datetime")
+
+
 def wall_time() -> float:
     escape = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
     real: float = escape.time.time() if escape is not None and escape.is_travelling() else _wall()

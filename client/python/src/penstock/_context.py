@@ -9,31 +9,29 @@ import logging
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
+from typing import Any, Protocol, Unpack, cast
 
 from penstock import _payload
 from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._costs import checked_costs
-from penstock._files.handler import HandlerFiles
-from penstock._files.models import Destination, File, FileSource, StoredFile
-from penstock._files.readers import AsyncFileReader, FileReader
-from penstock._models import TaskParent
-from penstock._modes.mode import block_on
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import POSITIONAL_HEADER, EnqueueOptions
 from penstock._outcome import Cancelled, Limits, TooManyFollowUps
-from penstock._output.writer import Writer
 from penstock._producer.outgoing import write_follow_up
 from penstock._times import Seconds, to_datetime, to_seconds
-from penstock._worker.checkpoint import Checkpoint, is_repeat
-from penstock._worker.worker_core import CancelReason
 from penstock.errors import FailedPrecondition, InvalidArgument
-
-if TYPE_CHECKING:
-    from penstock._workflows.branches import Branches
-    from penstock._workflows.scheduler import Scheduler
-    from penstock._workflows.steps import AsyncSteps, Steps
+lazy from penstock._files.handler import HandlerFiles
+lazy from penstock._files.models import Destination, File, FileSource, StoredFile
+lazy from penstock._files.readers import AsyncFileReader, FileReader
+lazy from penstock._models import TaskParent
+lazy from penstock._modes.mode import block_on
+lazy from penstock._output.writer import Writer
+lazy from penstock._worker.checkpoint import Checkpoint, is_repeat
+lazy from penstock._worker.worker_core import CancelReason
+lazy from penstock._workflows.branches import Branches
+lazy from penstock._workflows.scheduler import Scheduler, scheduler_of
+lazy from penstock._workflows.steps import AsyncSteps, Steps
 
 _log = logging.getLogger("penstock.worker")
 # What a completion may enqueue.
@@ -278,8 +276,6 @@ class Context:
     @property
     def step(self) -> Steps:
         """Durable steps, such as run, sleep and call. In async code this is `astep`, so await them."""
-        from penstock._workflows.steps import Steps  # which imports this module
-
         if asyncio._get_running_loop() in (None, getattr(self, "_blocked_loop", None)):
             return Steps(self)
         return cast(Steps, self.astep)
@@ -287,8 +283,6 @@ class Context:
     @property
     def astep(self) -> AsyncSteps:
         """`step` with the types that it has in async code."""
-        from penstock._workflows.steps import AsyncSteps
-
         return AsyncSteps(self)
 
     # Ending early.
@@ -381,8 +375,6 @@ class Context:
     def _durable_scheduler(self) -> Scheduler | None:
         if self._root is None or (self._scheduler is None and not self._delivery.has_steps):
             return None
-        from penstock._workflows.scheduler import scheduler_of  # which imports this module
-
         return scheduler_of(self)
 
     def _open_output(self) -> Writer:

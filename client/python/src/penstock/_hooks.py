@@ -16,7 +16,7 @@ from penstock._current import running
 from penstock._outcome import Outcome
 from penstock._proto import task_pb2
 from penstock._worker import django_connections
-from penstock._worker.event_loop import EventLoop
+lazy from penstock._worker.event_loop import EventLoop
 
 _log = logging.getLogger("penstock.worker")
 _BACKLOG_MAX = 10_000

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import difflib
 import functools
 import inspect
 import re
 from collections.abc import Callable, Collection, Iterable
 from typing import Any
+lazy import difflib
 
 # Our names, and what Celery, BullMQ, RQ and Dramatiq call them.
 _FOREIGN = {

@@ -13,13 +13,13 @@ from penstock._cache.policy import CachePolicy, fill_cache, sort_arguments
 from penstock._codecs.untyped import dumps_if_plain
 from penstock._convert import assign
 from penstock._costs import checked_costs, normalize_costs
-from penstock._files.models import FileSource
-from penstock._files.sources import add_files, parse_files, require_stored
 from penstock._handlers import definitions
 from penstock._names import check_names
 from penstock._proto import task_pb2 as task_pb
 from penstock._times import Seconds, set_duration, to_seconds
 from penstock.errors import InvalidArgument
+lazy from penstock._files.models import FileSource
+lazy from penstock._files.sources import add_files, parse_files, require_stored
 
 
 class CommonOptions(TypedDict, total=False):

@@ -8,12 +8,12 @@ from typing import Any
 
 from google.protobuf.message import Message
 
-from penstock._codecs import protobuf
 from penstock._codecs.base import Codec
 from penstock._codecs.plain import MissingType, is_plain, suggest_type
 from penstock._codecs.resolve import codec_for
 from penstock._codecs.untyped import dumps, to_plain
 from penstock.errors import DataLoss, PayloadError
+lazy from penstock._codecs import protobuf
 
 JSON = "application/json"
 PROTOBUF = "application/x-protobuf"

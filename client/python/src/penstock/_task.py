@@ -8,10 +8,7 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, SupportsIndex, Unpack
 
 from penstock import _payload
-from penstock._admin.admin import ScheduleSettings
-from penstock._handlers.periodic import Declaration
 from penstock._handlers.signature import Signature
-from penstock._models import TaskInfo
 from penstock._names import check_names
 from penstock._new_task import NewTask
 from penstock._options import OPTION_NAMES, POSITIONAL_HEADER, EnqueueOptions, check_name, fill_spec, override
@@ -21,9 +18,12 @@ from penstock._producer.waits import awaited_result
 from penstock._proto import task_pb2 as task_pb
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds
-from penstock._transactional.enqueue import aenqueue_in, enqueue_in
 from penstock._workflows.graph import STEP_OPTIONS, StepOptions
 from penstock.errors import InvalidArgument
+lazy from penstock._admin.admin import ScheduleSettings
+lazy from penstock._handlers.periodic import Declaration
+lazy from penstock._models import TaskInfo
+lazy from penstock._transactional.enqueue import aenqueue_in, enqueue_in
 
 _OPTIONS = OPTION_NAMES | STEP_OPTIONS | {"queue", "step_name"}
 _DECORATOR_OPTIONS = OPTION_NAMES | {"queue", "type", "max_concurrency", "processes", "kill_grace", "unknown_fields"}

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from penstock._cache import results
-from penstock._cache.models import CacheLookup
 from penstock._convert import read
 from penstock._producer import call_sequence
 from penstock._producer.frames import Part
-from penstock._producer.waits import awaited_result
+from penstock._producer.waits import result_of_message
+lazy from penstock._cache import results
+lazy from penstock._cache.models import CacheLookup
 
 if TYPE_CHECKING:
     from penstock._files.models import Destination, File, FileLink, StoredFile
@@ -60,7 +60,7 @@ class TaskId[R](EnqueuedTask):
         result: R
         deadline = self._client._core.deadline(timeout)
         if self._lookup is None:
-            result = awaited_result(self._client._wait(self, deadline, False, self._type), timeout, self._result)
+            result = result_of_message(self._client._wait(self, deadline, False, self._type), timeout, self._result)
         else:
             steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
             result = call_sequence.run(steps, lambda call: call()).value
@@ -95,7 +95,9 @@ class AsyncTaskId[R](EnqueuedTask):
         result: R
         deadline = self._client._core.deadline(timeout)
         if self._lookup is None:
-            result = awaited_result(await self._client._wait(self, deadline, False, self._type), timeout, self._result)
+            result = result_of_message(
+                await self._client._wait(self, deadline, False, self._type), timeout, self._result
+            )
         else:
             steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
             result = (await call_sequence.run_async(steps, lambda call: call())).value

@@ -5,12 +5,13 @@ from __future__ import annotations
 import datetime
 from typing import Any
 
+from penstock._clock import real_class
 from penstock.errors import InvalidArgument
 
 Seconds = float | datetime.timedelta
 """A duration: seconds, or a timedelta."""
 
-_EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
+_EPOCH = real_class(datetime.datetime)(1970, 1, 1, tzinfo=datetime.UTC)
 
 
 def to_seconds(value: Seconds, field: str) -> float:

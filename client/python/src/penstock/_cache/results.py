@@ -9,10 +9,9 @@ from penstock import _payload
 from penstock._cache import operations
 from penstock._cache.models import Fetched
 from penstock._clock import monotonic
-from penstock._models import TaskInfo
 from penstock._new_task import NewTask
 from penstock._producer.frames import nobody
-from penstock._producer.waits import describe_waiting, result_of
+from penstock._producer.waits import describe_waiting, result_of, task_info
 from penstock._proto import task_service_pb2 as pb
 from penstock._status import of_one_task, with_size_advice
 from penstock.errors import DeadlineExceeded, Error, NotFound
@@ -51,7 +50,7 @@ def resolve(
     if lookup.HasField("cached"):
         return (yield from _read(client, lookup.cached, wanted, stale=lookup.status == pb.CACHE_STATUS_STALE))
     has_fallback = lookup.HasField("fallback_max_age")
-    info: TaskInfo = yield lambda: client._wait(task_id, deadline, has_fallback)
+    info = task_info((yield lambda: client._wait(task_id, deadline, has_fallback)))
     has_result = info.state == "completed" and info.result_content_type != _payload.UNAVAILABLE
     if has_fallback and not has_result and info.state != "cancelled":
         try:
@@ -59,7 +58,7 @@ def resolve(
             return (yield from _read(client, cached, wanted, stale=cached.task_id != task_id))
         except NotFound:  # invalidated or expired since the enqueue
             if not info.finished:
-                info = yield lambda: client._wait(task_id, deadline, False)
+                info = task_info((yield lambda: client._wait(task_id, deadline, False)))
     if not info.finished:
         raise DeadlineExceeded(
             f"task {task_id} ({info.type}) is still {info.state} at the timeout{describe_waiting(info)}"

@@ -9,8 +9,8 @@ from typing import Any
 
 from penstock._codecs.base import Codec, reject
 from penstock._codecs.untyped import to_plain
-from penstock._files.models import File
 from penstock.errors import PayloadError, _hidden
+lazy from penstock._files.models import File
 
 _SCALARS = frozenset((str, int, float, bool, type(None)))
 _TABLE_ROWS_MIN = 8

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import base64
 import datetime
-import decimal
 import enum
-import fractions
 import ipaddress
 import numbers
 import pathlib
-import uuid
-import zoneinfo
 from collections.abc import Callable, Iterable
 from typing import Any
+lazy import decimal
+lazy import fractions
+lazy import uuid
+lazy import zoneinfo
 
+from penstock._clock import real_class
 from penstock._codecs import hazards
 from penstock._codecs.base import Codec, UnknownChoice, describe, mismatch, reject
 from penstock._codecs.untyped import to_plain
@@ -23,6 +24,8 @@ from penstock.errors import PayloadError
 _Convert = Callable[[Any], Any]
 _INVALID = (ValueError, TypeError, ArithmeticError, LookupError)
 _NUMBER = (int, float)
+# Their codecs need none of the lazy imports.
+_BUILT_IN_NUMBERS = (bool, *_NUMBER)
 
 
 class Scalar(Codec):
@@ -167,19 +170,9 @@ def _write_timedelta(value: datetime.timedelta) -> float:
 
 # In a tuple, where freezegun does not replace the classes.
 _ISO_8601: tuple[tuple[type, str, _Convert], ...] = (
-    (datetime.datetime, "a date and time such as 2026-01-31T12:00:00Z", lambda value: value.isoformat()),
-    (datetime.date, "a date such as 2026-01-31", _write_date),
+    (real_class(datetime.datetime), "a date and time such as 2026-01-31T12:00:00Z", lambda value: value.isoformat()),
+    (real_class(datetime.date), "a date such as 2026-01-31", _write_date),
     (datetime.time, "a time such as 12:00:00", _write_time),
-)
-_AS_STRING = (
-    uuid.UUID,
-    pathlib.PurePath,
-    fractions.Fraction,
-    zoneinfo.ZoneInfo,
-    ipaddress.IPv4Address,
-    ipaddress.IPv6Address,
-    ipaddress.IPv4Network,
-    ipaddress.IPv6Network,
 )
 
 
@@ -195,14 +188,19 @@ def scalar_codec(kind: Any) -> Codec | None:
         return Scalar(kind, "a string", (str,), kind, str.__str__)
     if issubclass(kind, bytes | bytearray):
         return Bytes(kind)
-    if issubclass(kind, _AS_STRING):
-        return Scalar(kind, f"a {kind.__name__}", (str,), kind, str)
     if issubclass(kind, datetime.timedelta):
         return _Duration(kind, "a number of seconds", _NUMBER, lambda value: kind(seconds=value), _write_timedelta)
     for base, expected, write in _ISO_8601:
         if base in kind.__mro__:
             return Scalar(base, expected, (str,), kind.fromisoformat, write)
+    if kind not in _BUILT_IN_NUMBERS and _is_written_as_string(kind):
+        return Scalar(kind, f"a {kind.__name__}", (str,), kind, str)
     return _number_codec(kind)
+
+
+def _is_written_as_string(kind: type) -> bool:
+    addresses = (ipaddress.IPv4Address, ipaddress.IPv6Address, ipaddress.IPv4Network, ipaddress.IPv6Network)
+    return issubclass(kind, (uuid.UUID, pathlib.PurePath, fractions.Fraction, zoneinfo.ZoneInfo, *addresses))
 
 
 def _number_codec(kind: Any) -> Codec | None:
@@ -212,7 +210,7 @@ def _number_codec(kind: Any) -> Codec | None:
     if kind is bool or numpy_name in ("bool", "bool_"):
         return Scalar(kind, "true or false", (bool,), kind, bool)
     make: _Convert = kind
-    if issubclass(kind, decimal.Decimal):
+    if kind not in _BUILT_IN_NUMBERS and issubclass(kind, decimal.Decimal):
         return Scalar(kind, "a decimal number", (str, *_NUMBER), lambda value: make(str(value)), str)
     if issubclass(kind, numbers.Integral):
         return Scalar(kind, "an integer", _NUMBER, lambda value: make(_integer(value)), int)

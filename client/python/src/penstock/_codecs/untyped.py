@@ -16,8 +16,9 @@ from typing import Any, NoReturn
 
 from google.protobuf.message import Message
 
-import penstock._codecs  # `plain` and `resolve` import this module, so they are looked up at call time
 from penstock._codecs.base import reject
+lazy from penstock._codecs import resolve
+lazy from penstock._codecs.plain import is_plain
 
 _MAX_DEPTH = 100
 # How the json module writes a key that is not a str. Only such a key can collide with another.
@@ -43,7 +44,7 @@ def dumps_if_plain(value: Any) -> bytes | None:
     """Like `dumps`, but returns None if it may have to convert a value or a key."""
     try:
         text = _encode(value, _refuse)
-        return None if _CONVERTED_KEY.search(text) and not penstock._codecs.plain.is_plain(value) else text.encode()
+        return None if _CONVERTED_KEY.search(text) and not is_plain(value) else text.encode()
     except TypeError, ValueError, RecursionError:
         return None
 
@@ -112,7 +113,6 @@ def key_text(key: Any, place: str) -> str:
 
 
 def _by_class(value: Any, place: str = "") -> Any:
-    resolve = penstock._codecs.resolve
     kind = type(value)
     for base in kind.__mro__ if resolve.registered else ():
         if base in resolve.registered:

@@ -4,12 +4,8 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from penstock._admin import admin
-from penstock._admin import upsert as _upsert
-from penstock._admin.admin import ScheduleSettings
 from penstock._new_task import NewTask
 from penstock._options import check_name
 from penstock._producer.client import Client
@@ -24,6 +20,9 @@ from penstock.errors import (
     Unauthenticated,
     Unavailable,
 )
+lazy from penstock._admin import admin
+lazy from penstock._admin import upsert as _upsert
+lazy from penstock._admin.admin import ScheduleSettings
 
 if TYPE_CHECKING:
     from penstock._handlers.handlers import Handler
@@ -31,8 +30,7 @@ if TYPE_CHECKING:
 _log = logging.getLogger("penstock.worker")
 
 
-@dataclass(frozen=True)
-class Declaration:
+class Declaration(NamedTuple):
     name: str | None
     task: Callable[[], NewTask]
     """Called when a worker starts, after all modules are imported."""

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any, Concatenate, Unpack, overload
 
 from penstock._context import Context
-from penstock._dead_events import DEAD_EVENT, DeadEvent, handler_for
 from penstock._handlers import definitions
 from penstock._handlers.binding import BoundHandler, Middleware
 from penstock._handlers.decorators import signature_of
@@ -24,6 +23,7 @@ from penstock._options import EnqueueOptions, check_name
 from penstock._producer.client import Client
 from penstock._task import Task
 from penstock.errors import InvalidArgument
+lazy from penstock._dead_events import DEAD_EVENT, DeadEvent, handler_for
 
 _log = logging.getLogger("penstock.worker")
 _live: weakref.WeakValueDictionary[int, Handlers] = weakref.WeakValueDictionary()

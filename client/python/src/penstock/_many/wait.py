@@ -8,15 +8,11 @@ from itertools import islice
 from typing import Any
 
 from penstock._clock import monotonic
-from penstock._convert import read
-from penstock._models import TaskInfo
 from penstock._modes.mode import Mode
 from penstock._modes.replies import start_call
-from penstock._payload import decode_result
 from penstock._producer.core import Core
-from penstock._producer.waits import PIECE, WAIT, call_timeout, describe_unfinished, result_of
+from penstock._producer.waits import PIECE, WAIT, call_timeout, describe_unfinished, result_of_message, task_info
 from penstock._proto import task_service_pb2 as pb
-from penstock._proto.task_pb2 import TASK_STATE_COMPLETED
 from penstock._rpc import intercept
 from penstock._rpc.calls import Calls, Method
 from penstock._status import make_error
@@ -27,6 +23,7 @@ from penstock.errors import DeadlineExceeded, Error, NotFound
 _WAIT_TASKS = Method("TaskService/WaitTasks", pb.WaitTasksResponse)
 _TASKS_MAX = 1_000
 _DESCRIBE_TIMEOUT = 5.0
+_TYPED_IDS = (TaskId, AsyncTaskId)
 
 
 async def wait_all(
@@ -51,7 +48,7 @@ async def wait_all(
             for entry in entries:
                 for index in pending.pop(ids[entry.index]):
                     try:
-                        results[index] = _result(entry, tasks[index], wanted)
+                        results[index] = _result(entry, tasks[index], timeout, wanted)
                     except Error as error:
                         results[index] = failed[index] = error
     if failed and not return_exceptions:
@@ -85,19 +82,16 @@ async def _timed_out(calls: Calls, mode: Mode, first: str, count: int, timeout: 
     request.timeout.SetInParent()
     reply = start_call(calls, WAIT, request.SerializeToString(), monotonic() + _DESCRIBE_TIMEOUT)
     try:
-        task = read(TaskInfo, (await reply.receive(mode)).task)
+        task = task_info((await reply.receive(mode)).task)
         cause = "" if task.finished else f": {describe_unfinished(task, timeout)}"
     except Error as error:
         cause = f"; cannot read its state: {error}"
     return DeadlineExceeded(f"timed out waiting for task {first} and up to {count - 1:,} others{cause}")
 
 
-def _result(entry: pb.WaitTasksResponse.Entry, task: str, wanted: Any) -> Any:
+def _result(entry: pb.WaitTasksResponse.Entry, task: str, timeout: Seconds, wanted: Any) -> Any:
     if entry.error_code:
         raise make_error(entry.error_code, entry.error_message)
-    if wanted is Any and isinstance(task, TaskId | AsyncTaskId):
+    if wanted is Any and isinstance(task, _TYPED_IDS):
         wanted = task._result
-    done = entry.task
-    if done.state == TASK_STATE_COMPLETED and not done.withheld:  # a TaskInfo would take most of the call's time
-        return decode_result(done.task_id, done.result, done.result_content_type, wanted)
-    return result_of(read(TaskInfo, done), wanted)
+    return result_of_message(entry.task, timeout, wanted)

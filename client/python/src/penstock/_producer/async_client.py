@@ -3,50 +3,53 @@
 from __future__ import annotations
 
 import asyncio
-import uuid
+import functools
 from collections.abc import AsyncIterable, AsyncIterator, Iterable, Mapping
 from typing import Any, Unpack, cast, overload
+lazy import uuid
 
-from penstock import _models as models
-from penstock._admin.admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
-from penstock._cache import operations as cache_operations
-from penstock._cache import results as cache_results
-from penstock._cache.models import Fetched
-from penstock._files import operations as file_operations
-from penstock._files.channel import ClientChannel
-from penstock._files.download import Download, save
-from penstock._files.models import Destination, File, FileLink, StoredFile
-from penstock._files.readers import AsyncFileReader
-from penstock._many.atomic import AtomicEnqueue
-from penstock._many.enqueue import BulkEnqueue
-from penstock._many.wait import wait_all
-from penstock._modes.mode import AWAITING
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, explain_queue_option, require_new_task, task_of_call
 from penstock._options import CallOptions, EnqueueOptions
-from penstock._output.models import StreamLink
-from penstock._output.reader import AsyncOutputStream, create_link
-from penstock._producer import call_sequence, deletion, lookup, operations
+from penstock._producer import call_sequence
 from penstock._producer.core import Core
 from penstock._producer.frames import Part
-from penstock._producer.generic_call import generic_call
-from penstock._producer.operations import FINISHED, FinishedState, Operation, TaskChange, TaskFilter
-from penstock._producer.waits import awaited_result, call_timeout
+from penstock._producer.waits import awaited_result, call_timeout, result_of_message, task_info
+from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._rpc import intercept
-from penstock._rpc.async_stream import AsyncStream
 from penstock._rpc.connection import Endpoint
 from penstock._rpc.loop import waiter
 from penstock._rpc.token import FilePath, Token, TokenOption
-from penstock._spool.directory import SpoolStatus
-from penstock._spool.spool import open_spool
 from penstock._task_id import AsyncTaskId, make_id
 from penstock._times import Seconds
 from penstock._tls import TlsOption
 from penstock._worker.django_connections import ask_enclosing_thread
-from penstock._workflows import operations as workflows
-from penstock._workflows.models import WorkflowInfo
 from penstock.errors import Error
+lazy from penstock import _models as models
+lazy from penstock._admin.admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
+lazy from penstock._cache import operations as cache_operations
+lazy from penstock._cache import results as cache_results
+lazy from penstock._cache.models import Fetched
+lazy from penstock._files import operations as file_operations
+lazy from penstock._files.channel import ClientChannel
+lazy from penstock._files.download import Download, save
+lazy from penstock._files.models import Destination, File, FileLink, StoredFile
+lazy from penstock._files.readers import AsyncFileReader
+lazy from penstock._many.atomic import AtomicEnqueue
+lazy from penstock._many.enqueue import BulkEnqueue
+lazy from penstock._many.wait import wait_all
+lazy from penstock._modes.mode import AWAITING
+lazy from penstock._output.models import StreamLink
+lazy from penstock._output.reader import AsyncOutputStream, create_link
+lazy from penstock._producer import deletion, lookup, operations
+lazy from penstock._producer.generic_call import generic_call
+lazy from penstock._producer.operations import FinishedState, Operation, TaskChange, TaskFilter
+lazy from penstock._rpc.async_stream import AsyncStream
+lazy from penstock._spool.directory import SpoolStatus
+lazy from penstock._spool.spool import open_spool
+lazy from penstock._workflows import operations as workflows
+lazy from penstock._workflows.models import WorkflowInfo
 
 
 @suggest_names
@@ -67,20 +70,30 @@ class AsyncClient:
         spool_max_bytes: int | None = None,
         spool_timeout: Seconds | None = None,
     ) -> None:
-        self._set(Core(endpoint, tls, Token(token, token_file), timeout, fail_fast, in_flight_bytes))
-        self._core.spool = open_spool(self._core.calls, spool_dir, spool_max_bytes, spool_timeout)
+        self._core = Core(endpoint, tls, Token(token, token_file), timeout, fail_fast, in_flight_bytes)
+        if (spool_dir, spool_max_bytes, spool_timeout) != (None, None, None):
+            self._core.spool = open_spool(self._core.calls, spool_dir, spool_max_bytes, spool_timeout)
 
-    def _set(self, core: Core) -> None:
-        self._core = core
-        self.queues = AsyncQueues(self._do)
-        self.schedules = AsyncSchedules(self._do)
-        self.throttles = AsyncThrottles(self._do)
-        self.bulk = AsyncBulk(self._do)
+    @functools.cached_property
+    def queues(self) -> AsyncQueues:
+        return AsyncQueues(self._do)
+
+    @functools.cached_property
+    def schedules(self) -> AsyncSchedules:
+        return AsyncSchedules(self._do)
+
+    @functools.cached_property
+    def throttles(self) -> AsyncThrottles:
+        return AsyncThrottles(self._do)
+
+    @functools.cached_property
+    def bulk(self) -> AsyncBulk:
+        return AsyncBulk(self._do)
 
     @classmethod
     def _of(cls, core: Core) -> AsyncClient:
         made = cls.__new__(cls)
-        made._set(core)
+        made._core = core
         return made
 
     async def close(self, *, wait: bool = True) -> None:
@@ -240,7 +253,7 @@ class AsyncClient:
 
     async def wait(self, task: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
         """The task's result, once it is completed. Errors as `Client.wait`."""
-        return awaited_result(await self.wait_task(task, timeout), timeout, type)
+        return result_of_message(await self._wait(task, self._core.deadline(timeout), False), timeout, type)
 
     @overload
     async def wait_all[T](self, tasks: Iterable[AsyncTaskId[T]], timeout: Seconds = ...) -> list[T]: ...
@@ -259,19 +272,19 @@ class AsyncClient:
 
     async def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
-        return await self._wait(task, self._core.deadline(timeout), False)
+        return task_info(await self._wait(task, self._core.deadline(timeout), False))
 
-    async def _wait(self, task: str, deadline: float, until_failure: bool, task_type: str = "") -> models.TaskInfo:
+    async def _wait(self, task: str, deadline: float, until_failure: bool, task_type: str = "") -> task_pb.Task:
         if intercept.current is not None:
             await intercept.current.before_wait(task)
         future, done = waiter()
         wait = self._core.waits.start(task, task_type, deadline, until_failure, done)
         try:
-            info: models.TaskInfo = await future
+            message: task_pb.Task = await future
         except asyncio.CancelledError:
             wait.cancel()
             raise
-        return info
+        return message
 
     async def get(self, task: str, *, include_payload: bool = False) -> models.TaskInfo:
         """The task as it is."""
@@ -345,7 +358,7 @@ class AsyncClient:
         return await self._do(create_link(task, lifetime))
 
     def subscribe(
-        self, queue: str, *, type: str = "", states: Iterable[FinishedState] = FINISHED
+        self, queue: str, *, type: str = "", states: Iterable[FinishedState] = ("completed", "cancelled", "dead")
     ) -> AsyncStream[models.Update]:
         """Tasks of a queue as they finish. The first update has none: from then on none is missed."""
         return AsyncStream(operations.subscribe(self._core, queue, type, states))
@@ -419,7 +432,7 @@ class AsyncClient:
         task = await self._do(
             lookup.start_wait(lookup.Key(queue, unique_key, task_type, group)), call_timeout(deadline)
         )
-        return task if task.finished else await self._wait(task.id, deadline, False)
+        return task if task.finished else task_info(await self._wait(task.id, deadline, False))
 
     def watch_by_key(
         self, queue: str, unique_key: str, *, task_type: str | None = None, group: str | None = None

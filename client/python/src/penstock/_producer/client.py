@@ -3,53 +3,56 @@
 from __future__ import annotations
 
 import copy
+import functools
 import time
-import uuid
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from typing import Any, Unpack, overload
+lazy import uuid
 
-from penstock import _models as models
-from penstock._admin.admin_client import Bulk, Queues, Schedules, Throttles
-from penstock._cache import operations as cache_operations
-from penstock._cache import results as cache_results
-from penstock._cache.models import Fetched
-from penstock._files import operations as file_operations
-from penstock._files.channel import ClientChannel
-from penstock._files.download import Download, save
-from penstock._files.models import Destination, File, FileLink, StoredFile
-from penstock._files.readers import FileReader
-from penstock._many.atomic import AtomicEnqueue
-from penstock._many.enqueue import BulkEnqueue
-from penstock._many.wait import wait_all
-from penstock._modes.mode import BLOCKING, block_on
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, explain_queue_option, require_new_task, task_of_call
 from penstock._options import CallOptions, EnqueueOptions
-from penstock._output.models import StreamLink
-from penstock._output.reader import OutputStream, create_link
-from penstock._producer import call_sequence, deletion, lookup, operations
-from penstock._producer.async_client import AsyncClient
+from penstock._producer import call_sequence
 from penstock._producer.core import Core
 from penstock._producer.enqueue import Waiter
 from penstock._producer.frames import Part, nobody
-from penstock._producer.generic_call import generic_call
-from penstock._producer.operations import FINISHED, FinishedState, Operation, TaskChange, TaskFilter
 from penstock._producer.submitted import Submitted
-from penstock._producer.waits import awaited_result, call_timeout
+from penstock._producer.waits import awaited_result, call_timeout, result_of_message, task_info
+from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._rpc import intercept
 from penstock._rpc.connection import Endpoint
-from penstock._rpc.streams import Stream
 from penstock._rpc.token import FilePath, Token, TokenOption
-from penstock._spool.directory import SpoolStatus
-from penstock._spool.spool import open_spool
 from penstock._task_id import TaskId, make_id
 from penstock._times import Seconds
 from penstock._tls import TlsOption
-from penstock._workflows import operations as workflows
-from penstock._workflows.models import WorkflowInfo
 from penstock.errors import Error
+lazy from penstock import _models as models
+lazy from penstock._admin.admin_client import Bulk, Queues, Schedules, Throttles
+lazy from penstock._cache import operations as cache_operations
+lazy from penstock._cache import results as cache_results
+lazy from penstock._cache.models import Fetched
+lazy from penstock._files import operations as file_operations
+lazy from penstock._files.channel import ClientChannel
+lazy from penstock._files.download import Download, save
+lazy from penstock._files.models import Destination, File, FileLink, StoredFile
+lazy from penstock._files.readers import FileReader
+lazy from penstock._many.atomic import AtomicEnqueue
+lazy from penstock._many.enqueue import BulkEnqueue
+lazy from penstock._many.wait import wait_all
+lazy from penstock._modes.mode import BLOCKING, block_on
+lazy from penstock._output.models import StreamLink
+lazy from penstock._output.reader import OutputStream, create_link
+lazy from penstock._producer import deletion, lookup, operations
+lazy from penstock._producer.async_client import AsyncClient
+lazy from penstock._producer.generic_call import generic_call
+lazy from penstock._producer.operations import FinishedState, Operation, TaskChange, TaskFilter
+lazy from penstock._rpc.streams import Stream
+lazy from penstock._spool.directory import SpoolStatus
+lazy from penstock._spool.spool import open_spool
+lazy from penstock._workflows import operations as workflows
+lazy from penstock._workflows.models import WorkflowInfo
 
 
 @suggest_names
@@ -86,12 +89,25 @@ class Client:
         spool_timeout: Seconds | None = None,
     ) -> None:
         self._core = Core(endpoint, tls, Token(token, token_file), timeout, fail_fast, in_flight_bytes)
-        self._core.spool = open_spool(self._core.calls, spool_dir, spool_max_bytes, spool_timeout)
+        if (spool_dir, spool_max_bytes, spool_timeout) != (None, None, None):
+            self._core.spool = open_spool(self._core.calls, spool_dir, spool_max_bytes, spool_timeout)
         self._async: AsyncClient | None = None
-        self.queues = Queues(self._do)
-        self.schedules = Schedules(self._do)
-        self.throttles = Throttles(self._do)
-        self.bulk = Bulk(self._do)
+
+    @functools.cached_property
+    def queues(self) -> Queues:
+        return Queues(self._do)
+
+    @functools.cached_property
+    def schedules(self) -> Schedules:
+        return Schedules(self._do)
+
+    @functools.cached_property
+    def throttles(self) -> Throttles:
+        return Throttles(self._do)
+
+    @functools.cached_property
+    def bulk(self) -> Bulk:
+        return Bulk(self._do)
 
     def as_async(self) -> AsyncClient:
         """The same client for code on an event loop. Both share their connection."""
@@ -280,7 +296,7 @@ class Client:
         Raises `errors.TaskDead`, `errors.TaskCancelled`, `errors.NotFound`, and `errors.DeadlineExceeded` if it is not
         finished in time: then wait again.
         """
-        return awaited_result(self.wait_task(task, timeout), timeout, type)
+        return result_of_message(self._wait(task, self._core.deadline(timeout), False), timeout, type)
 
     @overload
     def wait_all[T](self, tasks: Iterable[TaskId[T]], timeout: Seconds = ...) -> list[T]: ...
@@ -299,9 +315,9 @@ class Client:
 
     def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
-        return self._wait(task, self._core.deadline(timeout), False)
+        return task_info(self._wait(task, self._core.deadline(timeout), False))
 
-    def _wait(self, task: str, deadline: float, until_failure: bool, task_type: str = "") -> models.TaskInfo:
+    def _wait(self, task: str, deadline: float, until_failure: bool, task_type: str = "") -> task_pb.Task:
         return self._core.waits.ask(task, task_type, deadline, until_failure)
 
     def get(self, task: str, *, include_payload: bool = False) -> models.TaskInfo:
@@ -373,7 +389,7 @@ class Client:
         return self._do(create_link(task, lifetime))
 
     def subscribe(
-        self, queue: str, *, type: str = "", states: Iterable[FinishedState] = FINISHED
+        self, queue: str, *, type: str = "", states: Iterable[FinishedState] = ("completed", "cancelled", "dead")
     ) -> Stream[models.Update]:
         """Tasks of a queue as they finish. The first update has none: from then on none is missed."""
         return operations.subscribe(self._core, queue, type, states)
@@ -449,7 +465,7 @@ class Client:
         """Like `wait_task`, for the task that the key selects when the call starts."""
         deadline = self._core.deadline(timeout)
         task = self._do(lookup.start_wait(lookup.Key(queue, unique_key, task_type, group)), call_timeout(deadline))
-        return task if task.finished else self._wait(task.id, deadline, False)
+        return task if task.finished else task_info(self._wait(task.id, deadline, False))
 
     def watch_by_key(
         self, queue: str, unique_key: str, *, task_type: str | None = None, group: str | None = None

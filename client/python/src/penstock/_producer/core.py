@@ -12,7 +12,6 @@ from google.protobuf.message import Message
 
 from penstock import _tracing
 from penstock._clock import monotonic
-from penstock._files.inputs import Inputs
 from penstock._options import EnqueueOptions, varint, without_timeout
 from penstock._producer import at_exit, outgoing
 from penstock._producer.enqueue import Enqueuer
@@ -21,13 +20,16 @@ from penstock._producer.waits import Waits
 from penstock._rpc import fork
 from penstock._rpc.calls import Calls
 from penstock._rpc.connection import Connection, Endpoint
-from penstock._rpc.streams import Stream
 from penstock._rpc.token import Token
-from penstock._spool.spool import Spool
 from penstock._times import Seconds, to_seconds
 from penstock._tls import TlsOption
-from penstock._worker import django_connections
+from penstock._worker import django_connections, log_fields
 from penstock.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument
+lazy from penstock._files.inputs import Inputs
+lazy from penstock._rpc.streams import Stream
+lazy from penstock._spool.spool import Spool
+
+log_fields.install()
 
 
 class Core:

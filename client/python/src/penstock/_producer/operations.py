@@ -198,7 +198,6 @@ _RETRY_PATHS = {name: ".".join(place) for name, place in PLACES.items() if place
 
 
 FinishedState = Literal["completed", "cancelled", "dead"]
-FINISHED: tuple[FinishedState, ...] = ("completed", "cancelled", "dead")
 
 
 def watch(core: Core, request: pb.WatchTaskRequest) -> Stream[models.TaskInfo]:

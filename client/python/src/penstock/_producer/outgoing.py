@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping
 from typing import Any, cast
 
 from penstock import _tracing
-from penstock._files.sources import ATTACH_FIRST, Source, parse_files, require_stored, with_files
 from penstock._new_task import NewTask
 from penstock._options import GRAPH, EnqueueOptions, keep_positional, write_task
 from penstock.errors import InvalidArgument
+lazy from penstock._files.sources import ATTACH_FIRST, Source, parse_files, require_stored, with_files
 
 EnqueueMiddleware = Callable[[NewTask[Any]], NewTask[Any]]
 

@@ -11,15 +11,16 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from penstock import _models as models
 from penstock._clock import monotonic
 from penstock._convert import read
+from penstock._payload import decode_result
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._rpc.calls import Call, Calls, Method
 from penstock._rpc.connection import Connection
 from penstock._times import Seconds
 from penstock.errors import DeadlineExceeded, Error, TaskCancelled, TaskDead
+lazy from penstock import _models as models
 
 WAIT = Method("TaskService/WaitTask", pb.WaitTaskResponse)
 # One call lasts at most this long; then it is made again.
@@ -66,7 +67,7 @@ class Waits:
         finally:
             self._end(index)
 
-    def ask(self, task: str, task_type: str, deadline: float, until_failure: bool) -> models.TaskInfo:
+    def ask(self, task: str, task_type: str, deadline: float, until_failure: bool) -> task_pb.Task:
         """The task when it is finished or the deadline has passed, or with `until_failure` after a failed attempt."""
         index = self._begin()
         try:
@@ -74,7 +75,7 @@ class Waits:
                 request, until = _piece(task, task_type, deadline, until_failure)
                 answer = self._calls[index].ask(WAIT, request, until)
                 if _is_over(answer, deadline, until_failure):
-                    return read(models.TaskInfo, answer.task)
+                    return answer.task
         finally:
             self._end(index)
 
@@ -140,7 +141,7 @@ class Wait:
         if isinstance(answer, Error):
             self._done(answer)
         elif _is_over(answer, self._deadline, self._until_failure):
-            self._done(read(models.TaskInfo, answer.task))
+            self._done(answer.task)
         else:
             self.send()
 
@@ -148,6 +149,17 @@ class Wait:
         call = self._call
         if call is not None:
             call.cancel()
+
+
+def task_info(task: task_pb.Task) -> models.TaskInfo:
+    return read(models.TaskInfo, task)
+
+
+def result_of_message(task: task_pb.Task, timeout: Seconds, wanted: Any) -> Any:
+    """Like `awaited_result`. Building a TaskInfo costs more than the call does, so only an error gets one."""
+    if task.state == task_pb.TASK_STATE_COMPLETED and not task.withheld:
+        return decode_result(task.task_id, task.result, task.result_content_type, wanted)
+    return awaited_result(task_info(task), timeout, wanted)
 
 
 def awaited_result(task: models.TaskInfo, timeout: Seconds, wanted: Any) -> Any:

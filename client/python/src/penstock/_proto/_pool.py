@@ -4,18 +4,18 @@ In Protobuf's global pool they would collide with the stubs that a user generate
 they also fit every version of the Protobuf runtime.
 """
 
-from importlib.resources import files
 from typing import Any
 
-from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+from google.protobuf import descriptor_pool, message_factory
 from google.protobuf.internal import enum_type_wrapper
+
+from penstock._proto._built import DESCRIPTORS
 
 
 def _open_pool() -> descriptor_pool.DescriptorPool:
-    data = files("penstock._proto").joinpath("api.binpb").read_bytes()
     pool = descriptor_pool.DescriptorPool()
-    for file in descriptor_pb2.FileDescriptorSet.FromString(data).file:
-        pool.AddSerializedFile(file.SerializeToString())
+    for file in DESCRIPTORS:
+        pool.AddSerializedFile(file)
     return pool
 
 

@@ -24,12 +24,10 @@ from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument,
 _ORDER_POLL = 0.01
 
 
-def open_spool(calls: Calls, path: FilePath | None, max_bytes: int | None, timeout: Seconds | None) -> Spool | None:
-    """Validates the client's options. Returns None if they ask for no spool."""
+def open_spool(calls: Calls, path: FilePath | None, max_bytes: int | None, timeout: Seconds | None) -> Spool:
+    """Validates the client's options."""
     if path is None:
-        if max_bytes is not None or timeout is not None:
-            raise InvalidArgument("spool_dir: is required with spool_max_bytes or spool_timeout", field="spool_dir")
-        return None
+        raise InvalidArgument("spool_dir: is required with spool_max_bytes or spool_timeout", field="spool_dir")
     if not isinstance(path, str | os.PathLike) or path == "":
         raise InvalidArgument(f"spool_dir: must be the path of a directory, got {path!r}", field="spool_dir")
     max_bytes = 1 << 30 if max_bytes is None else max_bytes

@@ -20,7 +20,7 @@ from penstock._worker import batch, django_connections
 from penstock._worker.event_loop import EventLoop
 from penstock._worker.verdict import of_error, of_result, settle
 from penstock._workflows import loop_hooks
-from penstock._workflows.blocking import wait_unless_cancelled
+lazy from penstock._workflows.blocking import wait_unless_cancelled
 
 
 def run_on_thread(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> list[Outcome]:

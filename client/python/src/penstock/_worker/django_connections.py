@@ -10,7 +10,7 @@ import contextlib
 import logging
 import sys
 from collections.abc import Awaitable, Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from contextvars import ContextVar
 from typing import Any
 
@@ -89,13 +89,6 @@ async def around_async[R](awaitable: Awaitable[R]) -> R:
                 while not closed.done():
                     with contextlib.suppress(asyncio.CancelledError):
                         await asyncio.shield(closed)
-
-
-class ThreadPool(ThreadPoolExecutor):
-    """Runs the functions that coroutine handlers pass to `asyncio.to_thread`."""
-
-    def submit[R](self, fn: Callable[..., R], /, *args: Any, **kwargs: Any) -> Future[R]:
-        return super().submit(around, lambda: fn(*args, **kwargs))
 
 
 def close_for_fork() -> None:

@@ -25,9 +25,11 @@ _THREADS_MAX = 32
 _STOP_WAIT = 2.0
 
 
-class _ThreadPool(django_connections.ThreadPool):
+class _ThreadPool(concurrent.futures.ThreadPoolExecutor):
+    """Runs the functions that coroutine handlers pass to `asyncio.to_thread`."""
+
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> concurrent.futures.Future[Any]:
-        work, caller = super().submit(fn, *args, **kwargs), running.get()
+        work, caller = super().submit(django_connections.around, lambda: fn(*args, **kwargs)), running.get()
         for context in [caller] if isinstance(caller, Context) else caller or ():
             context._track(work)
         if (body := enclosing_step.get()) is not None:

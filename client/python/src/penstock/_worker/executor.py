@@ -20,13 +20,13 @@ from penstock._clock import monotonic
 from penstock._context import Context, Reporter
 from penstock._handlers.binding import BoundHandler
 from penstock._outcome import Outcome
-from penstock._processes.processes import Processes
 from penstock._worker.attempt import run_on_thread, start_on_loop
 from penstock._worker.attempt_log import is_failure, log_end, log_failure
 from penstock._worker.event_loop import EventLoop
 from penstock._worker.run_queue import RunQueue
 from penstock._worker.verdict import of_error, settle
 from penstock._worker.worker_core import CancelReason, Run, WorkerCore
+lazy from penstock._processes.processes import Processes
 
 _log = logging.getLogger("penstock.worker")
 

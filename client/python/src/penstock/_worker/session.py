@@ -19,12 +19,12 @@ import grpc
 from penstock import _timer
 from penstock._clock import monotonic
 from penstock._context import Context
-from penstock._files.channel import lacks_space
 from penstock._health import Health
 from penstock._hooks import FailureHooks
 from penstock._outcome import Limits, Outcome, clean
 from penstock._output.sender import OutputSender
 from penstock._proto import worker_service_pb2 as pb
+from penstock._proto._built import __version__
 from penstock._rpc import protocol
 from penstock._rpc.calls import Calls, Done
 from penstock._rpc.connection import Connection, Way
@@ -33,7 +33,6 @@ from penstock._rpc.token import TokenUnavailable
 from penstock._rpc.transport.standard import Duplex
 from penstock._status import TokenExpired, WrongPort
 from penstock._times import to_timedelta
-from penstock._version import __version__
 from penstock._worker.attempt_log import is_failure, log_failure, log_loss
 from penstock._worker.checkpoint import Checkpoint
 from penstock._worker.executor import Executor, Write
@@ -50,6 +49,7 @@ from penstock.errors import (
     Unimplemented,
     WorkerStuck,
 )
+lazy from penstock._files.channel import lacks_space
 
 _log = logging.getLogger("penstock.worker")
 # Handlers that were cancelled get this long before their tasks are handed back.

@@ -11,8 +11,8 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from multiprocessing import resource_tracker
 from typing import Any
+lazy from multiprocessing import resource_tracker
 
 STOP = (signal.SIGTERM, signal.SIGINT)
 

@@ -18,9 +18,8 @@ from penstock._handlers.registry import Handlers
 from penstock._health import Health
 from penstock._hooks import FailureHooks, Hooks
 from penstock._names import suggest_names
-from penstock._processes.child_setup import ChildSetup
-from penstock._processes.processes import Processes, Recycling
 from penstock._producer.client import Client
+from penstock._proto._built import __version__
 from penstock._rpc import intercept
 from penstock._rpc.connection import Connection, Endpoint, default_endpoint
 from penstock._rpc.loop import waiter
@@ -28,8 +27,7 @@ from penstock._rpc.route import read_addresses
 from penstock._rpc.token import FilePath, Token, TokenOption
 from penstock._times import Seconds, to_seconds
 from penstock._tls import TlsOption, check_plaintext, read_switch
-from penstock._version import __version__
-from penstock._worker import django_connections, log_fields
+from penstock._worker import django_connections
 from penstock._worker import signals as _signals
 from penstock._worker.event_loop import EventLoop
 from penstock._worker.executor import Executor
@@ -38,8 +36,10 @@ from penstock._worker.session import Session, SessionOptions
 from penstock._worker.worker_core import WorkerCore
 from penstock._worker.worker_settings import Settings
 from penstock.errors import Error, InvalidArgument
+lazy from penstock._processes.child_setup import ChildSetup
+lazy from penstock._processes.processes import Processes, Recycling
+lazy from penstock._worker.probe import Probe
 
-log_fields.install()
 _log = logging.getLogger("penstock.worker")
 # How long a stopping worker waits for hooks that may be blocked, and for its periodic tasks to be stored.
 _HOOKS_WAIT = 5.0
@@ -267,8 +267,6 @@ class Worker(Handlers):
 
     def _open_probe(self, stack: ExitStack) -> None:
         if self._settings.health_address is not None:
-            from penstock._worker.probe import Probe  # importing http.server would slow the start of every producer
-
             stack.enter_context(closing(Probe(self._settings.health_address, self.health, self.metrics)))
 
     def _upsert(self, stack: ExitStack, periodic: Periodic, session: Session) -> threading.Thread:

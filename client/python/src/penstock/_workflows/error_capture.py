@@ -17,13 +17,14 @@ import types
 import uuid
 from typing import Any
 
+from penstock._clock import real_class
 from penstock._outcome import clean_middle
 from penstock._workflows.http_body import copy_body
 
 OMITTED = {"kind": "omitted"}
 TEXT_TYPES: dict[str, Any] = {
-    "datetime": datetime.datetime,
-    "date": datetime.date,
+    "datetime": real_class(datetime.datetime),
+    "date": real_class(datetime.date),
     "time": datetime.time,
     "decimal": decimal.Decimal,
     "uuid": uuid.UUID,

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from penstock._models import TaskError
 from penstock._outcome import Reject
 from penstock.errors import PayloadError
+lazy from penstock._models import TaskError
 
 
 class Suspended(BaseException):

@@ -10,7 +10,7 @@ from typing import Any, TypedDict, cast
 from penstock._new_task import NewTask
 from penstock._options import write_task
 from penstock._proto import task_pb2 as pb
-from penstock._workflows.models import When
+lazy from penstock._workflows.models import When
 
 
 class Step[R]:

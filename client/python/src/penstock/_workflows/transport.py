@@ -6,8 +6,8 @@ import contextlib
 import itertools
 import threading
 from collections.abc import Callable
-from multiprocessing.connection import Connection
 from typing import Any
+lazy from multiprocessing.connection import Connection
 
 from penstock import _timer
 from penstock._clock import monotonic
