@@ -2,6 +2,10 @@ penstock_program(shares SOURCES shares.cc DEPENDS penstock_client penstock_worke
 penstock_tool(shares)
 add_subdirectory(processes)
 penstock_check(bench_report COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/report/report_test.py FILTER unittest IMPORTS bench/processes)
+# It rebuilds the drivers of the Python, TypeScript and Go libraries.
+penstock_check(bench_features COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/features/smoke_test.py FULL_ONLY FILTER unittest COST 90
+  BUILDS programs language_driver REQUIRES python-venv node>=26 npm go>=1.27 IMPORTS languages)
+set_tests_properties(bench_features PROPERTIES RESOURCE_LOCK "python;typescript;go")
 
 # Instruction counts mean something with one compiler and its flags only: those of the preset dev, which sets this.
 if(PENSTOCK_INSTRUCTION_BUDGET)
