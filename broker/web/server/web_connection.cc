@@ -25,9 +25,6 @@ namespace {
 constexpr size_t kSmallBodyBytes = 64 << 10;
 constexpr size_t kStreamPartBytes = 16 << 10;
 constexpr size_t kDownloadPartBytes = 64 << 10;
-// A body that is too large is read to its end if it is no more than so many times the limit: many clients do not look
-// at an answer before they have sent all.
-constexpr size_t kDiscardedTimes = 4;
 
 template <class Visit>
 void ForEachValue(MHD_Connection* connection, MHD_ValueKind kind, Visit visit) {
@@ -298,12 +295,22 @@ bool WebConnection::OnHead(std::string_view method, std::string_view path) {
   uint64_t length = 0;
   const size_t limit = port_.options.body_bytes_max;
   if (!absl::SimpleAtoi(ToAbsl(request.Header("content-length")), &length) || length <= limit) return true;
-  request.body_state = HttpRequest::Body::kTooLarge;
-  if (request.Header("expect").empty() && length <= kDiscardedTimes * limit) return true;
+  return RejectLargeBody(/*may_be_sending=*/request.Header("expect").empty());
+}
+
+bool WebConnection::RejectLargeBody(bool may_be_sending) {
+  current_->request.body_state = HttpRequest::Body::kTooLarge;
+  current_->request.body = std::string();
+  Hold(0);
   // The library cannot wait for an answer while a body is to come, and no handler needs time for such a request.
   current_->stage = Current::Stage::kHandled;
   port_.handler(current_);
-  return current_->stage != Current::Stage::kHandled && SendAnswer();
+  if (current_->stage == Current::Stage::kHandled) return false;
+  if (!may_be_sending) return SendAnswer();
+  if (current_->stage != Current::Stage::kAnswered) return false;
+  current_->body_stage = Current::BodyStage::kArriving;
+  SendAnswerDuringBody();
+  return !cut_;
 }
 
 // The library sends "100 Continue" unless the connection is suspended or has a response.
@@ -340,9 +347,8 @@ bool WebConnection::OnBody(std::string_view part) {
   HttpRequest& request = current_->request;
   const size_t limit = port_.options.body_bytes_max;
   current_->body_bytes += part.size();
-  if (current_->body_bytes > limit) {
-    request.body_state = HttpRequest::Body::kTooLarge;
-  } else if (request.body_state == HttpRequest::Body::kWhole && !Hold(current_->body_bytes)) {
+  if (current_->body_bytes > limit) return RejectLargeBody(/*may_be_sending=*/true);
+  if (request.body_state == HttpRequest::Body::kWhole && !Hold(current_->body_bytes)) {
     request.body_state = HttpRequest::Body::kNoRoom;
   }
   if (request.body_state == HttpRequest::Body::kWhole) {
@@ -351,7 +357,7 @@ bool WebConnection::OnBody(std::string_view part) {
     request.body = std::string();
     Hold(0);
   }
-  return current_->body_bytes <= kDiscardedTimes * limit;
+  return true;
 }
 
 bool WebConnection::OnWhole() {

@@ -61,6 +61,7 @@ class WebConnection {
   bool Hold(size_t bytes);
   void Suspend();
   void Resume();
+  bool RejectLargeBody(bool may_be_sending);
   bool BeginStreamedBody();
   bool OnStreamedBody(std::string_view part);
   void CountResponse();

@@ -83,7 +83,10 @@ class Connect(SharedBroker):
         )
 
     def test_what_is_too_large_is_refused(self):
-        for body, headers in [(gzip.compress(b" " * (64 << 20)), {"Content-Encoding": "gzip"}), (b" " * (9 << 20), {})]:
+        large = b" " * (64 << 20)
+        chunked = iter([large])
+        gzipped = (gzip.compress(large), {"Content-Encoding": "gzip"})
+        for body, headers in [gzipped, (large[: 9 << 20], {}), (large, {}), (chunked, {})]:
             status, error = self.post(body, JSON | headers)
             self.assertEqual((status, error["code"]), (429, "resource_exhausted"))
             self.assertIn("limits.message", error["message"])
