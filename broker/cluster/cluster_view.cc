@@ -300,9 +300,10 @@ class Describer {
       shown->set_role(Shown::ROLE_AWAY);
       if (shown->behind_commits() > 0) SetDuration(now_ - follower->heard, shown->mutable_behind());
       // A disk that fills between two reports takes its broker away without a word.
-      const char* const advice = parts_.peers.WasShortOfSpace(card.id)
-                                     ? ", and its disk was nearly full. Free some space"
-                                     : ". Start it; if it is running, check its disk and its log";
+      const char* const advice =
+          parts_.peers.WasShortOfSpace(card.id)
+              ? ", and its disk was nearly full. Free some space"
+              : ". Start it; if it is running, check its network connection, its disk and its log";
       Add("broker {0} is down{1}. To remove it permanently, run: penstock cluster forget {0}", card.name, advice);
       return;
     }
