@@ -40,6 +40,8 @@ penstock_library(penstock_api
     bulk/bulk_job.cc
     bulk/bulk_jobs.cc
     bulk/task_selection.cc
+    bulk/rerun_page.cc
+    search/block_ranges.cc
     search/block_window.cc
     search/cursor.cc
     search/page_builder.cc

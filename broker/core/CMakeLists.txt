@@ -54,6 +54,7 @@ penstock_library(penstock_core
     cache/scratch_pages.cc
     cache/shelf.cc
     cache/shelves.cc
+    cache/slot_copies.cc
     state/state_codec.cc
     cache/young_keys.cc
     tasks/admission.cc
@@ -61,6 +62,7 @@ penstock_library(penstock_core
     tasks/enqueuer.cc
     tasks/janitor.cc
   UNIT
+    history/open_history.cc
     quarantine/suspicion.cc
     tasks/lifecycle.cc
     tasks/lifecycle_attempts.cc
@@ -173,6 +175,7 @@ penstock_library(penstock_core
     usage/limits.cc
     usage/recount.cc
     usage/slots.cc
+    summaries/summaries.cc
   UNIT
     erasure/backlog.cc
     erasure/celery.cc

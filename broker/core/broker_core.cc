@@ -790,11 +790,7 @@ CoreBatch BrokerCore::Parts::Seal() {
   context.usage.Flush();
   if (!usage_backfill.Tick()) more_work = true;
   usage::CountNewHistory(context);
-  for (auto& [bucket, history] : context.history) {
-    const std::string key = context.keys.History(bucket, context.sequence);
-    context.PutBody(Family::kHistory, key, history.Finish(context.now.wall));
-  }
-  context.history.clear();
+  context.history.Store();
   for (const auto& [bucket, keys] : context.forgotten) {
     std::string body;
     for (const std::string& key : keys) PutBytes(&body, key);
@@ -857,7 +853,7 @@ bool BrokerCore::owes_answers() const { return !parts_->lists.empty() || parts_-
 
 const YoungKeys& BrokerCore::young() const { return parts_->context.state.young(); }
 
-const ShelfCounts& BrokerCore::shelf_counts() const { return parts_->context.blocks.shelf_counts(); }
+ShelfCounts BrokerCore::shelf_counts() const { return parts_->context.blocks.shelf_counts(); }
 
 uint64_t BrokerCore::epoch() const { return parts_->applied.epoch; }
 

@@ -61,7 +61,7 @@ class BrokerCore {
   uint64_t epoch() const;
   // What the store does not show yet.
   const YoungKeys& young() const;
-  const ShelfCounts& shelf_counts() const;
+  ShelfCounts shelf_counts() const;
   // Everything that a recovery restores, as text: see RenderState.
   std::string DebugState() const;
 

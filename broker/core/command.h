@@ -326,6 +326,8 @@ struct MoveTaskCommand {
   std::function<absl::Status(std::string_view target)> authorize = nullptr;
   // If an earlier task of the same FIFO key is waiting, move the first of them instead.
   bool in_key_order = false;
+  // Moved in order after `task`, until one fails or is replaced by a predecessor, or the commit is large enough.
+  std::vector<TaskId> following = {};
   static bool read_only() { return false; }
 };
 

@@ -98,6 +98,7 @@ struct RetryReply {
 struct MoveReply {
   TaskId task;  // the one that was deleted or skipped
   Obsolete skipped = Obsolete::kNo;
+  std::vector<MoveReply> following = {};
 };
 
 struct UpdateReply {
@@ -165,9 +166,9 @@ struct ExplainReply {
 // A run of waiting tasks of one lane in one block.
 struct LaneRun {
   BlockId block;
-  uint16_t entry = 0;           // the lane's directory entry in it
-  bool compacted = false;       // the block is stored as a compacted block
-  std::vector<uint16_t> slots;  // empty: every fresh slot of the entry
+  uint16_t entry = 0;               // the lane's directory entry in it
+  uint16_t position = 0;            // as in FreshRun
+  std::vector<uint64_t> gone = {};  // as in BlockState
 };
 
 struct LaneView {
@@ -210,6 +211,8 @@ struct RecentBlocksReply {
     std::string finishes;            // AddressList::body
   };
   std::vector<Queue> queues;
+  uint64_t end = 0;          // no block has this or a higher number yet
+  std::string open_summary;  // the BlockSummary that the store lacks; empty: none
   // The following lists are complete from this block on.
   uint64_t first = 0;
   std::vector<TaskSnapshot> running;

@@ -52,8 +52,12 @@ struct CoreOptions {
   int workflow_budget = 4'096;         // tasks and journals that workflows change in one commit, about
   Span request_window = 10 * kMinute;  // for how long a repeated request id is recognised
   size_t block_cache_bytes = 32 << 20;
-  size_t young_bytes = 128 << 20;           // of young keys; further ones go to the store at once
-  size_t block_bytes = 1 << 20;             // a block is closed when it has this much
+  size_t young_bytes = 128 << 20;  // of young keys; further ones go to the store at once
+  // These bound what is read to use one task.
+  size_t block_bytes = 64 << 10;            // a larger task has a block of its own
+  size_t history_record_bytes = 8 << 10;    // a record is closed when it has this much
+  size_t history_value_bytes = 2 << 10;     // a larger result or input has a key of its own
+  size_t summary_blocks = 256;              // at most BlockSummary::kBlocksMax
   size_t checkpoint_bytes = 8 << 20;        // of deltas, before the next checkpoint
   size_t checkpoint_piece_bytes = 1 << 20;  // stored in one commit, about
   ShelfOptions shelves;

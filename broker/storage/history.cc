@@ -8,10 +8,7 @@
 namespace penstock::broker {
 namespace {
 
-enum FinishedFlag : uint8_t { kAsBefore = 1, kNoResult = 2, kHasRecord = 4, kHasIdentifiers = 8 };
-
-// The first byte of a list of addresses since format 4.
-constexpr char kDifferences = 0;
+enum FinishedFlag : uint8_t { kAsBefore = 1, kNoResult = 2, kHasRecord = 4, kHasIdentifiers = 8, kHasDetached = 16 };
 
 // Reads entries one behind the other. What an entry shares with the one before it costs nothing: most tasks of a commit
 // are neighbours, of one type, done by one worker.
@@ -39,6 +36,8 @@ class EntryDecoder {
     task_.result = (flags & kNoResult) != 0 ? std::string_view() : decoder_.Bytes();
     task_.record = (flags & kHasRecord) != 0 ? decoder_.Bytes() : std::string_view();
     task_.identifiers = (flags & kHasIdentifiers) != 0 ? decoder_.Bytes() : std::string_view();
+    task_.detached_result_bytes = (flags & kHasDetached) != 0 ? static_cast<uint32_t>(decoder_.Varint()) : 0;
+    task_.detached_payload_bytes = (flags & kHasDetached) != 0 ? static_cast<uint32_t>(decoder_.Varint()) : 0;
     return task_;
   }
   uint64_t worker() const { return worker_; }
@@ -71,13 +70,16 @@ void HistoryBuilder::Add(const FinishedTask& task, Time commit_time) {
   const bool as_before = !entries_.empty() && task.queue == last_.queue && task.type == last_.type &&
                          task.priority == last_.priority && worker == last_worker_;
   const bool no_result = task.content_type.empty() && task.result.empty();
-  PutSigned(&entries_, static_cast<int64_t>(task.task.value() - last_.task.value()));
-  PutSigned(&entries_, static_cast<int64_t>(task.token.value() - last_.token.value()));
-  PutSigned(&entries_, task.create_time - last_.create_time);
-  PutSigned(&entries_, task.start_time - last_.start_time);
-  entries_.push_back(static_cast<char>((as_before ? kAsBefore : 0) | (no_result ? kNoResult : 0) |
-                                       (task.record.empty() ? 0 : kHasRecord) |
-                                       (task.identifiers.empty() ? 0 : kHasIdentifiers)));
+  const bool has_detached = (task.detached_result_bytes | task.detached_payload_bytes) != 0;
+  char head[4 * kVarintBytesMax + 1];
+  char* end = WriteVarint(head, ZigZag(static_cast<int64_t>(task.task.value() - last_.task.value())));
+  end = WriteVarint(end, ZigZag(static_cast<int64_t>(task.token.value() - last_.token.value())));
+  end = WriteVarint(end, ZigZag(task.create_time - last_.create_time));
+  end = WriteVarint(end, ZigZag(task.start_time - last_.start_time));
+  *end++ = static_cast<char>((as_before ? kAsBefore : 0) | (no_result ? kNoResult : 0) |
+                             (task.record.empty() ? 0 : kHasRecord) | (task.identifiers.empty() ? 0 : kHasIdentifiers) |
+                             (has_detached ? kHasDetached : 0));
+  entries_.append(head, static_cast<size_t>(end - head));
   if (!as_before) {
     if (stored_bytes_.empty() || task.queue != last_.queue) stored_bytes_.emplace_back(task.queue, 0);
     PutVarint(&entries_, task.queue.value());
@@ -91,6 +93,10 @@ void HistoryBuilder::Add(const FinishedTask& task, Time commit_time) {
   }
   if (!task.record.empty()) PutBytes(&entries_, task.record);
   if (!task.identifiers.empty()) PutBytes(&entries_, task.identifiers);
+  if (has_detached) {
+    PutVarint(&entries_, task.detached_result_bytes);
+    PutVarint(&entries_, task.detached_payload_bytes);
+  }
   stored_bytes_.back().second += StoredBytes(task);
   last_ = task;
   last_worker_ = worker;
@@ -155,36 +161,6 @@ absl::StatusOr<std::string> RewriteHistory(std::string_view body, HistoryEdit ke
     return true;
   }));
   return builder.empty() ? std::string() : builder.Finish(commit_time);
-}
-
-AddressList::AddressList(const std::vector<HistoryAddress>& addresses) {
-  for (const HistoryAddress& address : addresses) Add(address);
-}
-
-void AddressList::Append(const HistoryAddress& address) {
-  if (empty()) body_.push_back(kDifferences);
-  PutSigned(&body_, int64_t{address.bucket} - last_.bucket);
-  PutSigned(&body_, static_cast<int64_t>(address.sequence - last_.sequence));
-  last_ = address;
-}
-
-std::vector<HistoryAddress> AddressList::ToVector() const { return *DecodeAddresses(body_); }
-
-absl::StatusOr<std::vector<HistoryAddress>> DecodeAddresses(std::string_view body) {
-  const bool differences = body.starts_with(kDifferences);
-  Decoder decoder(body.substr(differences ? 1 : 0));
-  const auto next = [&](uint64_t before) {
-    return differences ? before + static_cast<uint64_t>(decoder.Signed()) : decoder.Varint();
-  };
-  std::vector<HistoryAddress> addresses;
-  HistoryAddress address;
-  while (decoder.ok() && !decoder.done()) {
-    address.bucket = static_cast<uint32_t>(next(address.bucket));
-    address.sequence = next(address.sequence);
-    addresses.push_back(address);
-  }
-  if (!decoder.ok()) return absl::DataLossError("a list of history addresses is corrupt");
-  return addresses;
 }
 
 }  // namespace penstock::broker

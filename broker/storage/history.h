@@ -1,20 +1,15 @@
 #ifndef PENSTOCK_BROKER_STORAGE_HISTORY_H_
 #define PENSTOCK_BROKER_STORAGE_HISTORY_H_
 
-// History: the tasks that one commit completed, with their results; one record for each retention bucket.
+// A history record has some of the tasks that one commit completed, with their results.
 //
 //   history = signed(commit time) varint(workers) bytes(worker)* entry*
 //   entry   = signed(task - before) signed(token - before) signed(create - before) signed(start - before) flags:1
 //             [varint(queue) varint(type) priority:1 varint(worker)] [bytes(content type) bytes(result)]
-//             [bytes(TaskRecord)] [bytes(identifiers)]
+//             [bytes(TaskRecord)] [bytes(identifiers)] [varint(detached result bytes) varint(detached payload bytes)]
 //   flags:    1 queue, type, priority and worker as before; 2 content type and result are empty; 4 it has a TaskRecord;
-//             8 it has identifiers (format 6)
+//             8 it has identifiers (format 6); 16 it has detached values (format 7)
 //   Before the first: task and token 0, both times the commit time.
-//
-// A block lists the records that have its tasks:
-//
-//   addresses = [0:1 (signed(bucket - before) signed(sequence - before))+]        before the first: both 0
-//   Up to format 3: (varint(bucket) varint(sequence))*, which never begins with 0.
 
 #include <cstdint>
 #include <optional>
@@ -27,42 +22,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "broker/model/types.h"
+#include "broker/storage/history_addresses.h"
 
 namespace penstock::broker {
-
-// Where a finished task's history stands: key (bucket, sequence) of family kHistory.
-struct HistoryAddress {
-  uint32_t bucket = 0;
-  uint64_t sequence = 0;
-
-  friend bool operator==(const HistoryAddress&, const HistoryAddress&) = default;
-};
-
-// Where the history of a block's tasks stands. With many lanes nearly every task adds an address, and with many
-// priorities the blocks of a whole backlog have such a list in memory: so an address takes some two bytes.
-class AddressList {
- public:
-  AddressList() = default;
-  explicit AddressList(const std::vector<HistoryAddress>& addresses);
-
-  // Does nothing if the address is the last one already.
-  void Add(const HistoryAddress& address) {
-    if (empty() || !(address == last_)) Append(address);
-  }
-  bool empty() const { return body_.empty(); }
-  std::vector<HistoryAddress> ToVector() const;
-  // The list as a Finishes key and a checkpoint store it.
-  const std::string& body() const { return body_; }
-
- private:
-  void Append(const HistoryAddress& address);
-
-  std::string body_;
-  HistoryAddress last_;
-};
-
-// DataLoss if the list is broken.
-absl::StatusOr<std::vector<HistoryAddress>> DecodeAddresses(std::string_view body);
 
 struct FinishedTask {
   TaskId task;
@@ -78,6 +40,10 @@ struct FinishedTask {
   std::string_view result;
   std::string_view record;            // a serialized TaskRecord; empty: it was completed at its first attempt
   std::string_view identifiers = {};  // see identifiers.h
+  // Large values are stored under their own keys; see history_reader.h. `result` is then empty, and the input in
+  // `record` has a preview of its payload.
+  uint32_t detached_result_bytes = 0;
+  uint32_t detached_payload_bytes = 0;
 };
 
 // What a slot or a history entry adds to its queue's stored bytes, apart from its content. Part of the storage format.
@@ -85,7 +51,7 @@ inline constexpr int kTaskOverheadBytes = 16;
 
 inline int64_t StoredBytes(const FinishedTask& task) {
   return static_cast<int64_t>(kTaskOverheadBytes + task.content_type.size() + task.result.size() + task.record.size() +
-                              task.identifiers.size());
+                              task.identifiers.size() + task.detached_result_bytes + task.detached_payload_bytes);
 }
 
 // Returns whether a task stays, and may change it. Views that it sets must be valid until its next call.

@@ -5,10 +5,12 @@
 // keys sort like them; the first byte is the partition.
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "broker/model/types.h"
+#include "broker/storage/history_addresses.h"
 #include "common/coding.h"
 
 namespace penstock::broker {
@@ -19,7 +21,7 @@ class Keys {
 
   uint8_t partition() const { return partition_; }
 
-  // Of kMeta, beside "applied" (applied.h). Formats 1 and 2 also have 'c': a checkpoint, cut into chunks.
+  // Of kMeta, beside "applied" (applied.h).
   std::string Queue(QueueId queue) const { return Make('q', queue.value()); }
   std::string Type(TypeId type) const { return Make('t', type.value()); }
   std::string Session(SessionNumber session) const { return Make('s', session.value()); }
@@ -83,6 +85,8 @@ class Keys {
   std::string DonePrefix(QueueId queue, State state) const { return Make('D', queue.value(), state); }
   std::string Retention(Time forget, TaskId task) const { return Make('R', forget, task.value()); }
   std::string Finishes(BlockId block) const { return Make('F', block.value()); }
+  std::string Outline(BlockId block) const { return Make('o', block.value()); }
+  std::string Summary(BlockId last) const { return Make('b', last.value()); }
   std::string Producers(BlockId block) const { return Make('P', block.value()); }
   std::string Relation(TaskId owner, TaskId first) const { return Make('L', owner.value(), first.value()); }
   std::string Erasure(TaskId task) const { return Make('Z', task.value()); }
@@ -114,8 +118,39 @@ class Keys {
     return key;
   }
 
-  // Of kHistory.
-  std::string History(uint32_t bucket, uint64_t sequence) const { return Make(bucket, sequence); }
+  // Of kHistory. A bucket has its shared records, then the detached values, then the records of each queue.
+  std::string History(const HistoryAddress& address) const {
+    std::string key = address.queue.empty()
+                          ? Make(address.bucket, address.sequence)
+                          : Make(address.bucket, kQueueRecordTag, address.queue.value(), address.sequence);
+    if (address.part != 0) PutBig32(&key, address.part);
+    return key;
+  }
+  std::string DetachedResult(uint32_t bucket, TaskId task) const {
+    return Make(bucket, kDetachedTag, task.value(), 'O');
+  }
+  std::string DetachedPayload(uint32_t bucket, TaskId task) const {
+    return Make(bucket, kDetachedTag, task.value(), 'P');
+  }
+  std::string FirstOfBucket(uint32_t bucket) const { return Make(bucket); }
+  // The first key past a bucket's records of one queue, or past its shared records.
+  std::string PastHistoryOf(uint32_t bucket, QueueId queue) const {
+    return queue.empty() ? Make(bucket, kDetachedTag) : Make(bucket, kQueueRecordTag, queue.value() + 1);
+  }
+  static uint32_t BucketOfHistory(std::string_view key) { return Decoder(key.substr(1)).Big32(); }
+  // Nullopt: the key is that of a detached value.
+  static std::optional<HistoryAddress> AddressOfHistory(std::string_view key) {
+    Decoder decoder(key.substr(1));
+    HistoryAddress address{decoder.Big32()};
+    if (decoder.rest().starts_with(kDetachedTag)) return std::nullopt;
+    if (decoder.rest().starts_with(kQueueRecordTag)) {
+      decoder.Byte();
+      address.queue = QueueId(decoder.Big32());
+    }
+    address.sequence = decoder.Big64();
+    if (!decoder.done()) address.part = decoder.Big32();
+    return address;
+  }
 
   // The first key of a kind, and the first that is past it: bounds of a scan.
   std::string First(char kind) const { return Make(kind); }
@@ -125,6 +160,10 @@ class Keys {
   std::string FirstOfLane(char kind, LaneId lane) const { return Make(kind, lane.value()); }
 
  private:
+  // In place of the first byte of a sequence, which is 0.
+  static constexpr char kDetachedTag = 1;
+  static constexpr char kQueueRecordTag = 2;
+
   // The partition, then each number with as many bytes as its type has.
   template <class... Numbers>
   std::string Make(Numbers... numbers) const {

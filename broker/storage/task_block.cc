@@ -37,12 +37,12 @@ int64_t Minus(Time time, Time other) {
 }
 
 void EncodeEntry(const TaskBlock::Entry& entry, std::string* out) {
-  PutVarint(out, entry.lane.value());
-  PutVarint(out, entry.queue.value());
-  PutVarint(out, entry.type.value());
-  out->push_back(static_cast<char>(entry.priority | (entry.fifo ? kFifo : entry.name != 0 ? kNamed : 0)));
-  if (entry.fifo || entry.name != 0) PutBig64(out, entry.name);
-  if (entry.fifo) PutBig64(out, entry.group);
+  char bytes[5 * kVarintBytesMax];
+  char* end = WriteVarint(WriteVarint(WriteVarint(bytes, entry.lane.value()), entry.queue.value()), entry.type.value());
+  *end++ = static_cast<char>(entry.priority | (entry.fifo ? kFifo : entry.name != 0 ? kNamed : 0));
+  if (entry.fifo || entry.name != 0) end = WriteBigEndian(end, entry.name, 8);
+  if (entry.fifo) end = WriteBigEndian(end, entry.group, 8);
+  out->append(bytes, static_cast<size_t>(end - bytes));
 }
 
 TaskBlock::Entry DecodeEntry(Decoder& decoder) {
@@ -300,12 +300,17 @@ TaskBlock::SlotIndex TaskBlock::IndexSlots(bool fresh_only) const {
 }
 
 std::string TaskBlock::Compact(absl::FunctionRef<bool(uint32_t slot)> dead) const {
+  return Rewrite([&](uint32_t slot) { return dropped(slot) || dead(slot) ? std::nullopt : std::optional(spec(slot)); });
+}
+
+std::string TaskBlock::Rewrite(absl::FunctionRef<std::optional<std::string_view>(uint32_t slot)> new_spec) const {
   std::string body;
   EncodeHeader(id_, create_time_, entries_, slot_count(), &body);
   std::string specs;
   for (uint32_t slot = 0; slot < slot_count(); ++slot) {
-    const bool drop = dropped(slot) || dead(slot);
-    const std::string_view kept = drop ? std::string_view() : spec(slot);
+    const std::optional<std::string_view> replacement = new_spec(slot);
+    const bool drop = !replacement;
+    const std::string_view kept = replacement.value_or(std::string_view());
     SlotExtras kept_extras = extras(slot);
     if (drop) kept_extras.unique_key = {};
     EncodeSlot(entry_of(slot), kept_extras, create_time_, drop, kept.size(), &body);

@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_BROKER_STORAGE_TASK_BLOCK_H_
 #define PENSTOCK_BROKER_STORAGE_TASK_BLOCK_H_
 
-// A block: all tasks that one commit enqueued (or the first 16,384 of them), in the order of their arrival, with a
-// directory of the lanes they belong to. Written once, never changed; a task's slot is part of its id.
+// A block: tasks that one commit enqueued, up to CoreOptions::block_bytes of them or one larger task, in the order of
+// their arrival, with a directory of their lanes. Written once, never changed; a task's slot is part of its id.
 //
 //   block  = varint(block) signed(create time) varint(entries) entry* varint(slots) slot* specs
 //   entry  = varint(lane) varint(queue) varint(type) byte:1 [name:8] [group:8]       a lane with tasks in this block;
@@ -22,6 +22,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -114,6 +115,8 @@ class TaskBlock {
 
   // The block without the specs and unique keys of the slots that `dead` names.
   std::string Compact(absl::FunctionRef<bool(uint32_t slot)> dead) const;
+  // The block with the specs that `new_spec` returns, each valid until its next call. Nullopt drops a slot.
+  std::string Rewrite(absl::FunctionRef<std::optional<std::string_view>(uint32_t slot)> new_spec) const;
 
  private:
   struct Slot;

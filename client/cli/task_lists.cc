@@ -1,6 +1,9 @@
 // task list, workflow list and dead list.
 
 #include <algorithm>
+#include <array>
+#include <map>
+#include <optional>
 
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
@@ -120,6 +123,36 @@ absl::Status ListWorkflowsAndReleases(CommandContext& context, const ListArgumen
   return PrintReleaseSummary(context, arguments.filter.filter);
 }
 
+using TasksByQueue = std::map<std::string, std::vector<v1::Task>>;
+
+// The tasks of all queues from one search, as ListTasks would show them. Nullopt: there are more than `limit`.
+absl::StatusOr<std::optional<TasksByQueue>> SearchAllQueues(CommandContext& context, const v1::TaskFilter& filter,
+                                                            size_t limit) {
+  v1::SearchTasksRequest request;
+  *request.mutable_filter() = filter;
+  TasksByQueue found;
+  const auto add = [&found](v1::Task task) {
+    task.clear_payload_size();
+    task.clear_payload_preview();
+    task.clear_run_duration();
+    task.clear_last_error();
+    found[task.spec().queue()].push_back(std::move(task));
+  };
+  ASSIGN_OR_RETURN(const std::string token,
+                   WalkPages(context, {.limit = static_cast<int>(limit), .page_token = {}}, &TaskStub::SearchTasks,
+                             request, &v1::SearchTasksResponse::tasks, add));
+  if (!token.empty()) return std::nullopt;
+  // Waiting tasks come first, oldest first. The others stay newest first.
+  const auto place = [](const v1::Task& task) {
+    constexpr std::array kLater = {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD,
+                                   v1::TASK_STATE_RUNNING};
+    const auto state = kLater.end() - std::ranges::find(kLater, task.state());
+    return std::pair(state, state == 0 ? std::string_view(task.task_id()) : std::string_view());
+  };
+  for (auto& [queue, tasks] : found) std::ranges::stable_sort(tasks, {}, place);
+  return found;
+}
+
 absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) {
   const v1::TaskFilter& given = arguments.filter.filter;
   const bool group_in_all_queues = !given.group().empty() && given.queue().empty() && !arguments.dead_letters;
@@ -146,10 +179,27 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
     list.Add(task, row);
     ++listed;
   };
+  // Many queues with few tasks each are faster to search than to list one by one.
+  constexpr size_t kQueuesBeforeSearch = 128;
+  constexpr size_t kTasksPerCall = 8;
+  const bool may_search = !arguments.dead_letters && given.where().empty();
+  std::optional<TasksByQueue> searched;
+  size_t visited = 0;
   for (const std::string& queue : queues) {
     if (arguments.page.limit > 0 && (page.limit = arguments.page.limit - listed) == 0) {
       more = true;
       break;
+    }
+    if (visited++ == kQueuesBeforeSearch && may_search) {
+      request.mutable_filter()->clear_queue();
+      ASSIGN_OR_RETURN(searched, SearchAllQueues(context, request.filter(), kTasksPerCall * queues.size()));
+    }
+    if (searched) {
+      const std::vector<v1::Task>& tasks = (*searched)[queue];
+      const size_t count = page.limit > 0 ? std::min<size_t>(tasks.size(), page.limit) : tasks.size();
+      std::for_each_n(tasks.begin(), count, add);
+      more = more || count < tasks.size();
+      continue;
     }
     request.mutable_filter()->set_queue(queue);
     const auto next = WalkTasks(context, arguments, page, &TaskStub::ListTasks, request, add);

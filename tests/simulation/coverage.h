@@ -181,6 +181,7 @@ namespace penstock::broker {
   /* Caches. */                                                \
   P(ShelfBuiltAhead, "cache: shelf built ahead")               \
   P(ShelfAbandoned, "cache: shelf abandoned")                  \
+  P(SlotCopy, "cache: block copied by slot") \
   P(ScratchWriteFailed, "cache: scratch write failed")         \
   P(YoungKeysFull, "cache: young key buffer full")             \
   /* Circuit breakers and the result cache. */                 \

@@ -129,9 +129,10 @@ void SimBroker::Turn() {
 }
 
 void SimBroker::CoverCaches(const ShelfCounts& before) {
-  const ShelfCounts& after = core_->shelf_counts();
+  const ShelfCounts after = core_->shelf_counts();
   coverage_[static_cast<size_t>(Point::kShelfBuiltAhead)] += after.built_ahead - before.built_ahead;
   coverage_[static_cast<size_t>(Point::kShelfAbandoned)] += after.abandoned - before.abandoned;
+  coverage_[static_cast<size_t>(Point::kSlotCopy)] += after.slot_copies - before.slot_copies;
   coverage_[static_cast<size_t>(Point::kScratchWriteFailed)] += after.failed_writes - before.failed_writes;
   if (core_->young().memory_bytes() >= config_.core.young_bytes) {
     ++coverage_[static_cast<size_t>(Point::kYoungKeysFull)];

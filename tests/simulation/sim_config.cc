@@ -57,6 +57,8 @@ ShelfOptions DrawTinyShelves(SimRandom& random) {
   shelves.extent_bytes = 1 + random.Below(500);
   shelves.piece_bytes_min = random.Below(200);
   shelves.piece_bytes_max = 200 + random.Below(500);
+  shelves.reads_to_copy = shelves.reads;
+  shelves.unneeded_bytes_to_copy = 0;
   return shelves;
 }
 
@@ -122,7 +124,12 @@ void Derive(SimConfig* config) {
   core.block_cache_bytes = random.OneIn(2) ? 1'000 : 64 << 20;
   core.checkpoint_bytes = random.OneIn(2) ? 500 : 100'000;
   core.checkpoint_piece_bytes = core.block_cache_bytes == 1'000 ? 200 : 1 << 20;  // not drawn: seeds keep their worlds
-  if (config->has(Feature::kSmallBlocks)) core.block_bytes = 300;
+  if (config->has(Feature::kSmallBlocks)) {
+    core.block_bytes = 300;
+    core.history_record_bytes = 30;
+    core.history_value_bytes = 3;
+    core.summary_blocks = 3;
+  }
   core.max_tasks_per_worker = static_cast<uint32_t>(random.Between(2, 60));
   core.max_log_bytes_per_task = 100;
   QueueSettings& defaults = core.queue_defaults;

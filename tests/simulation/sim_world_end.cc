@@ -5,6 +5,7 @@
 
 #include "broker/api/tasks/task_walk.h"
 #include "broker/storage/history.h"
+#include "broker/storage/history_reader.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
 #include "broker/storage/task_records.h"
@@ -189,30 +190,19 @@ SimWorld::EndState SimWorld::StateOf(TaskId task) {
         store.Get(Family::kTasks, keys.CompactedBlock(block)).ok()) {
       return {WordOf(snapshot.state)};
     }
-    const std::string key = keys.Finishes(block);
-    if (auto value = store.Get(Family::kIndex, key); value.ok()) {
-      if (auto body = OpenValue(key, *value); body.ok()) {
-        if (auto decoded = DecodeAddresses(*body); decoded.ok()) finishes = *std::move(decoded);
-      }
-    }
+    finishes = ReadAddresses(store, keys, task).value_or(finishes);
   }
   EndState end{"gone"};
-  for (const HistoryAddress& address : finishes) {
-    if (end.state != "gone") break;
-    const std::string key = keys.History(address.bucket, address.sequence);
-    auto value = store.Get(Family::kHistory, key);
-    if (!value.ok()) continue;
-    auto body = OpenValue(key, *value);
-    if (!body.ok()) continue;
-    (void)VisitHistory(*body, [&](const FinishedTask& finished) {
-      if (finished.task != task) return true;
-      end.state = "completed";
-      end.result = finished.result;
-      if (records::TaskRecord past; !finished.record.empty() && past.ParseFromString(std::string(finished.record))) {
-        AddKept(task, past, &end);
-      }
-      return false;
-    });
+  const auto read = [&](const FinishedTask& finished, uint32_t bucket) -> absl::Status {
+    end.state = "completed";
+    ASSIGN_OR_RETURN(end.result, ReadResult(store, keys, finished, bucket));
+    if (records::TaskRecord past; !finished.record.empty() && past.ParseFromString(std::string(finished.record))) {
+      AddKept(task, past, &end);
+    }
+    return absl::OkStatus();
+  };
+  if (const auto found = FindFinished(store, keys, finishes, task, read); !found.ok()) {
+    OnProblem("unreadable", found.status().ToString());
   }
   return end;
 }

@@ -4,7 +4,6 @@
 #include <cmath>
 #include <iterator>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "broker/api/erasure/redact.h"
@@ -60,7 +59,6 @@ Command CommandFor(const v1::BulkJob& job, TaskId task) {
 absl::StatusOr<std::vector<CheckedTask>> ReadFates(const BulkInquiry& inquiry, TaskReader* reader) {
   if (reader == nullptr) return StoppingError();
   std::vector<CheckedTask> fates;
-  std::set<std::string> keys;
   for (const std::optional<TaskSnapshot>& snapshot : inquiry.snapshots) {
     v1::Task task;
     const absl::Status status = reader->Read(*snapshot, inquiry.filter->parts(), &task);
@@ -73,9 +71,7 @@ absl::StatusOr<std::vector<CheckedTask>> ReadFates(const BulkInquiry& inquiry, T
     const bool changed = inquiry.selection != nullptr && inquiry.selection->HasChanged(snapshot->task, task);
     const std::string& queue = inquiry.filter->queue();
     const bool wanted = fits && !changed && (queue.empty() || task.spec().queue() == queue);
-    BulkFate fate = FateOf(inquiry.spec, &task, wanted, inquiry.leaves_not_due);
-    const std::string& key = task.spec().key();
-    if (fate == BulkFate::kToChange && !key.empty() && !keys.insert(key).second) fate = BulkFate::kToChangeInOrder;
+    const BulkFate fate = FateOf(inquiry.spec, &task, wanted, inquiry.leaves_not_due);
     fates.push_back({fate, task.state(), task.spec().queue()});
   }
   return fates;
@@ -385,8 +381,9 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     }
     return kLookEvery;
   }
-  // A move that is rejected and retried must not be overtaken, nor may a rerun within its FIFO key.
-  const size_t window = job->moves() || (job->reruns() && job->page_repeats_key) ? 1 : kWindow;
+  const bool in_batches = job->moves() || job->reruns();
+  if (in_batches && job->in_flight > 0) return kLookEvery;
+  const size_t window = std::min(kWindow, job->batch_max);
   size_t count = std::min(job->pending.size(), window - std::min(window, job->in_flight));
   absl::Duration wait = kLookEvery;
   if (job->rate() > 0) {
@@ -399,24 +396,16 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     }
     job->allowance -= static_cast<double>(count);
   }
+  if (in_batches) {
+    if (count > 0) PostBatch(job, count, effects);
+    return wait;
+  }
   for (; count > 0; --count) {
     const TaskId task = job->pending.front();
     job->pending.pop_front();
     ++job->in_flight;
     if (job->erases()) {
       PostErase(job, task, effects);
-      continue;
-    }
-    if (job->moves()) {
-      PostMove(job, task, effects);
-      continue;
-    }
-    if (job->view.spec().action() == v1::BULK_ACTION_RERUN) {
-      // The same after a restart: what was run anew already is found by it.
-      const RequestId request = HashId("r" + job->view.job_id() + task.ToString());
-      effects->reruns.push_back({task, request, job->grant, [this, job, task](const absl::Status& status) {
-                                   return OnChanged(job, task, status);
-                                 }});
       continue;
     }
     effects->posts.push_back({CommandFor(job->view, task), kSmallCommandBytes,
@@ -438,6 +427,31 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
                               }});
   }
   return wait;
+}
+
+void BulkCore::PostBatch(const Job& job, size_t count, BulkEffects* effects) {
+  const auto end = job->pending.begin() + static_cast<ptrdiff_t>(count);
+  const std::vector<TaskId> batch(job->pending.begin(), end);
+  job->pending.erase(job->pending.begin(), end);
+  job->in_flight += count;
+  if (job->moves()) return PostMove(job, batch, effects);
+  RerunPage page{{}, job->grant};
+  // The same request IDs after a restart find the tasks that were already enqueued.
+  for (const TaskId task : batch) page.tasks.push_back({task, HashId("r" + job->view.job_id() + task.ToString())});
+  const auto on_outcomes = [this, job, batch](const std::vector<absl::Status>& outcomes) {
+    ReturnUntried(job, batch, outcomes.size());
+    for (size_t i = 0; i < outcomes.size(); ++i) OnChanged(job, batch[i], outcomes[i]);
+    return true;
+  };
+  effects->reruns.push_back({std::move(page), on_outcomes});
+}
+
+void BulkCore::ReturnUntried(const Job& job, const std::vector<TaskId>& batch, size_t tried) {
+  const size_t untried = batch.size() - tried;
+  job->pending.insert(job->pending.begin(), batch.begin() + static_cast<ptrdiff_t>(tried), batch.end());
+  job->in_flight -= untried;
+  if (job->rate() > 0) job->allowance += static_cast<double>(untried);
+  job->batch_max = 2 * (untried > 0 ? tried : std::min(kWindow, job->batch_max));
 }
 
 void BulkCore::BeginEnd(const Now& now, const Job& job, v1::BulkJobState state, BulkEffects* effects) {
@@ -536,7 +550,7 @@ void BulkCore::OnPage(const Job& job, absl::StatusOr<TaskPage> page) {
   job->at_end = page->at_end;
   job->pending_queues.clear();
   const bool orders = job->reruns() || (job->moves() && !job->MovesWholeKeys());
-  job->page_repeats_key = orders && KeyOrder::Sort(&page->tasks);
+  if (orders) KeyOrder::Sort(&page->tasks);
   for (const v1::Task& task : page->tasks) {
     if (job->LimitReached()) break;
     const std::optional<TaskId> id = TaskId::Parse(task.task_id());
@@ -683,7 +697,6 @@ void BulkCore::OnFates(const Job& job, const absl::StatusOr<std::vector<CheckedT
   job->inquiry.reset();
   const std::deque<TaskId> tasks = std::exchange(job->pending, {});
   const bool page_is_new = std::exchange(job->page_is_new, false);
-  job->page_repeats_key = std::ranges::contains(*fates, BulkFate::kToChangeInOrder, &CheckedTask::fate);
   for (size_t i = 0; i < fates->size(); ++i) {
     const auto& [fate, state, queue] = (*fates)[i];
     if (job->spans_queues()) job->pending_queues[tasks[i]] = queue;
@@ -691,7 +704,7 @@ void BulkCore::OnFates(const Job& job, const absl::StatusOr<std::vector<CheckedT
     // A selected task that is gone was probably deleted with its parent.
     const bool went_with_parent = page_is_new && fate == BulkFate::kChanged && job->view.related().deleted() > 0;
     job->CountLeft(fate);
-    if (fate == BulkFate::kToChangeInOrder || fate == BulkFate::kToChange || went_with_parent) {
+    if (fate == BulkFate::kToChange || went_with_parent) {
       page_is_new ? job->CountMatch(tasks[i], state) : job->pending.push_back(tasks[i]);
     } else if (changed && !page_is_new && !job->view.spec().dry_run()) {
       if (fate == BulkFate::kAskedToStop) job->view.set_asked_to_stop(job->view.asked_to_stop() + 1);

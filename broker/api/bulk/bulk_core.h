@@ -16,6 +16,7 @@
 #include "absl/time/time.h"
 #include "broker/api/bulk/bulk_calls.h"
 #include "broker/api/bulk/bulk_job.h"
+#include "broker/api/bulk/rerun_page.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/core/command.h"
 #include "broker/core/effects.h"
@@ -55,12 +56,10 @@ struct BulkPost {
   size_t bytes = 0;
   std::function<bool(const Now&, Reply, BulkEffects*)> heard;
 };
-// A finished task to be run anew (rerun.h).
+// Finished tasks to be run again (rerun_page.h).
 struct BulkRerun {
-  TaskId task;
-  RequestId request;
-  std::optional<Grant> grant;
-  std::function<bool(const absl::Status&)> heard;
+  RerunPage page;
+  std::function<bool(const std::vector<absl::Status>&)> heard;
 };
 // A page to be looked for (task_walk.h, or all_queues_scan.h if the filter has no queue).
 struct BulkLook {
@@ -192,13 +191,17 @@ class BulkCore {
   void OnKept(const Now& now, const Job& job, const absl::Status& status, BulkEffects* effects);
   void OnEnded(const Now& now, const Job& job, const absl::Status& status, BulkEffects* effects);
   void OnPage(const Job& job, absl::StatusOr<TaskPage> page);
+  // Moves or reruns the next `count` tasks in one command, so that none overtakes another.
+  void PostBatch(const Job& job, size_t count, BulkEffects* effects);
+  // Only the first `tried` tasks of the batch have an outcome.
+  static void ReturnUntried(const Job& job, const std::vector<TaskId>& batch, size_t tried);
   bool OnChanged(const Job& job, TaskId task, const absl::Status& status);
   bool OnObsolete(const Job& job, TaskId task, Obsolete why);
   // For moves, in bulk_move.cc. FailedPrecondition if the order is a second move of its queue.
   absl::Status CheckSoleMove(const BulkOrder& order) const;
   // Looks up the queue and, if that is the target, the source. Then stores the job.
   void PrepareMove(const Job& job, bool target, BulkEffects* effects);
-  void PostMove(const Job& job, TaskId task, BulkEffects* effects);
+  void PostMove(const Job& job, const std::vector<TaskId>& batch, BulkEffects* effects);
   // For erasures, in bulk_erase.cc. Looks up the queue and then its dead-letter queue, and stores the job.
   void PrepareErase(const Job& job, const std::string& queue, BulkEffects* effects);
   void PostErase(const Job& job, TaskId task, BulkEffects* effects);

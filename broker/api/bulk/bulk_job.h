@@ -60,7 +60,7 @@ struct BulkJob {
   std::map<TaskId, std::string> pending_queues;  // of the pending tasks, if the filter has no queue
   size_t in_flight = 0;
   KeyOrder key_order;
-  bool page_repeats_key = false;  // two pending tasks have the same FIFO key
+  size_t batch_max = SIZE_MAX;  // follows how many tasks of a batch were tried
 
   // A job on a selection takes its pages from there instead of from a walk.
   std::optional<uint64_t> selection_hash;
@@ -140,11 +140,10 @@ enum class BulkFate : uint8_t {
   kToChange,
   kChanged,
   kSkipped,
-  kRunning,          // and so skipped by an erasure
-  kToChangeInOrder,  // after an earlier pending task with the same FIFO key
-  kAskedToStop,      // changed by a cancellation, but not finished yet
-  kNotDue,           // and so left waiting by a retry
-  kWithoutInput,     // and so skipped by a rerun
+  kRunning,       // and so skipped by an erasure
+  kAskedToStop,   // changed by a cancellation, but not finished yet
+  kNotDue,        // and so left waiting by a retry
+  kWithoutInput,  // and so skipped by a rerun
 };
 // Why the job leaves a task alone although it fits the filter; none if it does not.
 std::optional<BulkFate> ReasonToLeave(const v1::BulkJobSpec& spec, bool leaves_not_due, const v1::Task& task);

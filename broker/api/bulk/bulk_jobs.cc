@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "broker/api/bulk/all_queues_scan.h"
-#include "broker/api/tasks/rerun.h"
 #include "broker/api/tasks/task_walk.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -152,10 +151,10 @@ void BulkJobs::Do(BulkEffects effects) {
     });
   }
   for (BulkRerun& rerun : effects.reruns) {
-    Rerun(source_, context_.limits, rerun.task, rerun.request, rerun.grant,
-          [this, heard = std::move(rerun.heard)](const absl::StatusOr<TaskId>& made) {
-            Tell([&](auto&&...) { return heard(made.status()); });
-          });
+    RerunTasks(source_, context_.limits, std::move(rerun.page),
+               [this, heard = std::move(rerun.heard)](const std::vector<absl::Status>& outcomes) {
+                 Tell([&](auto&&...) { return heard(outcomes); });
+               });
   }
   for (BulkLook& look : effects.looks) {
     TaskWalk::Done done = [this, heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) {

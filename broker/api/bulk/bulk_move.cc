@@ -40,21 +40,29 @@ void BulkCore::PrepareMove(const Job& job, bool target, BulkEffects* effects) {
   effects->posts.push_back({std::move(get), kSmallCommandBytes, on_reply});
 }
 
-void BulkCore::PostMove(const Job& job, TaskId task, BulkEffects* effects) {
-  MoveTaskCommand command{{}, task, job->view.spec().filter().queue(), job->view.spec().target_queue()};
+void BulkCore::PostMove(const Job& job, const std::vector<TaskId>& batch, BulkEffects* effects) {
+  MoveTaskCommand command{{}, batch.front(), job->view.spec().filter().queue(), job->view.spec().target_queue()};
   if (job->grant) {
     command.authorize = [grant = *job->grant](std::string_view target) { return grant.Check(Right::kSubmit, target); };
   }
   // A walk does not list the tasks of a key in delivery order.
   command.in_key_order = job->MovesWholeKeys();
-  const auto on_reply = [this, job, task](const Now&, const Reply& reply, BulkEffects*) {
-    const auto* moved = std::get_if<MoveReply>(&reply.value);
-    if (moved != nullptr && moved->skipped != Obsolete::kNo) return OnObsolete(job, task, moved->skipped);
-    if (moved != nullptr && moved->task != task) {
-      if (std::erase(job->pending, moved->task) == 0) job->view.set_matched(job->view.matched() + 1);
+  command.following.assign(batch.begin() + 1, batch.end());
+  const auto on_moved = [this, job](TaskId task, const MoveReply& moved) {
+    if (moved.skipped != Obsolete::kNo) return OnObsolete(job, task, moved.skipped);
+    if (moved.task != task) {
+      if (std::erase(job->pending, moved.task) == 0) job->view.set_matched(job->view.matched() + 1);
       job->pending.push_front(task);
     }
-    return OnChanged(job, task, reply.status);
+    return OnChanged(job, task, absl::OkStatus());
+  };
+  const auto on_reply = [this, job, batch, on_moved](const Now&, const Reply& reply, BulkEffects*) {
+    const auto* moved = std::get_if<MoveReply>(&reply.value);
+    ReturnUntried(job, batch, moved == nullptr ? 1 : 1 + moved->following.size());
+    if (moved == nullptr) return OnChanged(job, batch.front(), reply.status);
+    on_moved(batch.front(), *moved);
+    for (size_t i = 0; i < moved->following.size(); ++i) on_moved(batch[i + 1], moved->following[i]);
+    return true;
   };
   effects->posts.push_back({std::move(command), kSmallCommandBytes, on_reply});
 }

@@ -8,14 +8,13 @@
 
 namespace penstock::broker {
 
-bool KeyOrder::Sort(std::vector<v1::Task>* page) {
+void KeyOrder::Sort(std::vector<v1::Task>* page) {
   std::set<std::string_view> keys;
   const auto repeats_key = [&](const v1::Task& task) {
     return !task.spec().key().empty() && !keys.insert(task.spec().key()).second;
   };
-  if (std::none_of(page->begin(), page->end(), repeats_key)) return false;
+  if (std::none_of(page->begin(), page->end(), repeats_key)) return;
   std::sort(page->begin(), page->end(), [](const v1::Task& a, const v1::Task& b) { return a.task_id() < b.task_id(); });
-  return true;
 }
 
 bool KeyOrder::Add(TaskId id, const v1::Task& task) {

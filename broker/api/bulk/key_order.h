@@ -13,8 +13,8 @@ namespace penstock::broker {
 // Keeps the tasks of each FIFO key in enqueue order while a job moves or reruns them.
 class KeyOrder {
  public:
-  // Sorts a page by ID if two of its tasks have the same key, and returns whether they do.
-  static bool Sort(std::vector<v1::Task>* page);
+  // Sorts a page by ID if two of its tasks have the same key.
+  static void Sort(std::vector<v1::Task>* page);
   // False if a later task of the key has already been added. Only recent keys are remembered.
   bool Add(TaskId id, const v1::Task& task);
 

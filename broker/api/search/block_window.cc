@@ -11,6 +11,7 @@ namespace {
 
 // For each source. A block is never split.
 constexpr size_t kScanCostMax = 4'096;
+constexpr size_t kSeekCost = 32;
 
 // Scans backward, and raises the window's first block if it stops early. `block_of` gets a key without its partition.
 absl::Status ScanBlocks(
@@ -18,6 +19,7 @@ absl::Status ScanBlocks(
     uint64_t (*block_of)(std::string_view key),
     absl::FunctionRef<absl::Status(std::string_view key, std::string_view value, BlockParts& parts)> visit,
     BlockWindow* window) {
+  window->cost += kSeekCost;
   const size_t cost_max = window->cost + kScanCostMax;
   uint64_t previous = 0;
   absl::Status status;
@@ -64,12 +66,17 @@ absl::Status SkipUnreadable(const absl::Status& status) {
   return absl::IsDataLoss(status) || absl::IsNotFound(status) ? absl::OkStatus() : status;
 }
 
-absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const RecentBlocksReply& core, uint64_t last,
-                                            Sources sources) {
+absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const RecentBlocksReply& core,
+                                            const BlockRange& range, Sources sources) {
   const Keys& keys = reader.keys();
-  BlockWindow window = {core.first};
-  for (const TaskSnapshot& task : core.running) window.blocks[task.task.block()].running.push_back(&task);
+  const uint64_t last = range.last;
+  BlockWindow window = {std::max(core.first, range.first)};
+  const auto is_inside = [&](uint64_t block) { return window.first <= block && block <= last; };
+  for (const TaskSnapshot& task : core.running) {
+    if (is_inside(task.task.block())) window.blocks[task.task.block()].running.push_back(&task);
+  }
   for (const RecentBlocksReply::Block& block : core.blocks) {
+    if (!is_inside(block.id)) continue;
     BlockParts& parts = window.blocks[block.id];
     parts.finished = &block.finished;
     if (sources.history) parts.finishes = block.finishes;
@@ -85,7 +92,12 @@ absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const Rece
         keys.TaskRecord(TaskId(keys.partition(), last, TaskId::kSlotsMax - 1)) + '\0',
         [](std::string_view key) { return TaskId(Decoder(key).Big64()).block(); }, AddRecord, &window));
   }
-  if (sources.blocks) {
+  if (sources.blocks && !range.scan) {
+    for (uint64_t id = window.first; id <= last; ++id) {
+      BlockParts& parts = window.blocks[id];
+      parts.unread = parts.finishes.empty();  // otherwise it is deleted, or the core has named it
+    }
+  } else if (sources.blocks) {
     RETURN_IF_ERROR(ScanBlocks(
         reader.store(), Family::kBlocks, keys.Block(BlockId(window.first)), keys.Block(BlockId(last + 1)),
         [](std::string_view key) { return Decoder(key).Big64(); }, AddBlock, &window));

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "broker/api/search/block_ranges.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/core/effects.h"
 
@@ -38,10 +39,11 @@ struct BlockParts {
   std::vector<RecordSummary> records;
   std::string finishes;                             // AddressList::body
   const std::vector<uint64_t>* finished = nullptr;  // null: no task has been taken from the block
-  std::shared_ptr<const TaskBlock> block;           // null: deleted, compacted or not wanted
+  std::shared_ptr<const TaskBlock> block;           // null: deleted, compacted, unread or not wanted
+  bool unread = false;
 };
 
-// All blocks from `first` to the requested last one, newest first.
+// All blocks from `first` to the end of the requested range, newest first.
 struct BlockWindow {
   uint64_t first = 0;
   std::map<uint64_t, BlockParts, std::greater<>> blocks = {};
@@ -55,8 +57,8 @@ inline size_t CostOfValue(size_t bytes) { return 4 + bytes / 256; }
 absl::Status SkipUnreadable(const absl::Status& status);
 
 // Reads a bounded amount. The result points into `core`.
-absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const RecentBlocksReply& core, uint64_t last,
-                                            Sources sources);
+absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const RecentBlocksReply& core,
+                                            const BlockRange& range, Sources sources);
 
 }  // namespace penstock::broker::search
 

@@ -9,6 +9,7 @@
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/core/state/core_state.h"
+#include "broker/storage/payload_preview.h"
 #include "common/status.h"
 #include "google/protobuf/util/time_util.h"
 
@@ -18,9 +19,11 @@ namespace {
 // In the units of CostOfValue.
 constexpr size_t kPageCostMax = 400'000;
 constexpr size_t kCommandCost = 4'000;
+constexpr size_t kStepCostMax = 16'384;  // for one snapshot
 constexpr size_t kTaskCost = 16;
 
 constexpr size_t kPreviewBytes = 200;
+static_assert(kPreviewBytes < kPayloadPreviewBytes);
 
 Time MicrosOf(const google::protobuf::Timestamp& time) {
   return google::protobuf::util::TimeUtil::TimestampToMicroseconds(time);
@@ -28,7 +31,6 @@ Time MicrosOf(const google::protobuf::Timestamp& time) {
 
 // Replaces the payload and the attempts with what a list shows of them.
 void Summarize(Time now, v1::Task* task) {
-  task->set_payload_size(task->spec().payload().size());
   task->set_payload_preview(std::string(CutEnd(task->spec().payload(), kPreviewBytes)));
   task->mutable_spec()->clear_payload();
   workflows::DropSteps(task->mutable_spec());
@@ -73,20 +75,40 @@ absl::Status PageBuilder::Advance(const RecentBlocksReply& core, TaskReader& rea
     sources.history |= queue.has_completed && filter.MayFit(v1::TASK_STATE_COMPLETED);
     sources.blocks |= queue.first_lane != LaneId(UINT32_MAX) && WantsUnstarted();
   }
-  ASSIGN_OR_RETURN(const BlockWindow window, ReadBlockWindow(reader, core, last_block(), sources));
-  cost_ += kCommandCost + core.queues.size() + window.cost;
-  const auto move_before = [&](uint64_t block) {
-    const bool at_end = block == 0 || position_.reached < oldest_wanted_;
-    position_.before = at_end ? 0 : TaskId(reader.keys().partition(), block, 0).value();
-  };
+  ASSIGN_OR_RETURN(const BlockRanges found,
+                   FindBlockRanges(reader, core.open_summary, std::min(last_block(), core.end - 1),
+                                   [this](QueueId queue) { return first_lanes_.contains(queue); }));
+  cost_ += kCommandCost + core.queues.size() + found.cost;
+  const size_t step_end = cost_ + kStepCostMax;
+  for (const BlockRange& range : found.ranges) {
+    MoveBefore(range.last + 1, reader);
+    if (range.last < core.first || cost_ >= step_end) return absl::OkStatus();
+    ASSIGN_OR_RETURN(const bool whole, VisitRange(core, range, sources, reader));
+    if (!whole || complete()) return absl::OkStatus();
+  }
+  if (found.reached != kNever) Reach(reader.ToWall(found.reached));
+  MoveBefore(found.first, reader);
+  return absl::OkStatus();
+}
+
+void PageBuilder::MoveBefore(uint64_t block, const TaskReader& reader) {
+  const bool at_end = block == 0 || position_.reached < oldest_wanted_;
+  position_.before = at_end ? 0 : std::min(position_.before, TaskId(reader.keys().partition(), block, 0).value());
+}
+
+absl::StatusOr<bool> PageBuilder::VisitRange(const RecentBlocksReply& core, const BlockRange& range, Sources sources,
+                                             TaskReader& reader) {
+  ASSIGN_OR_RETURN(const BlockWindow window, ReadBlockWindow(reader, core, range, sources));
+  cost_ += window.cost;
   for (const auto& [id, parts] : window.blocks) {
+    if (parts.block != nullptr) reader.UseBlock(parts.block);
     RETURN_IF_ERROR(SkipUnreadable(VisitBlock(id, parts, reader)));
     if (sources.blocks) RETURN_IF_ERROR(SkipUnreadable(VisitUnstarted(id, parts, reader)));
-    move_before(id);
-    if (complete()) return absl::OkStatus();
+    MoveBefore(id, reader);
+    if (complete()) return false;
   }
-  move_before(window.first);
-  return absl::OkStatus();
+  MoveBefore(window.first, reader);
+  return window.first == range.first;
 }
 
 absl::Status PageBuilder::Advance(const ListByKeyReply& core, TaskReader& reader) {
@@ -137,13 +159,14 @@ absl::Status PageBuilder::VisitBlock(uint64_t id, const BlockParts& parts, TaskR
   }
   ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, DecodeAddresses(parts.finishes));
   for (auto address = addresses.rbegin(); address != addresses.rend(); ++address) {
+    if (!address->queue.empty() && !first_lanes_.contains(address->queue)) continue;
     RETURN_IF_ERROR(SkipUnreadable(VisitCompleted(id, *address, reader)));
   }
   return absl::OkStatus();
 }
 
 absl::Status PageBuilder::VisitCompleted(uint64_t block, const HistoryAddress& address, TaskReader& reader) {
-  const std::string key = reader.keys().History(address.bucket, address.sequence);
+  const std::string key = reader.keys().History(address);
   ASSIGN_OR_RETURN(const std::string value, reader.store().Get(Family::kHistory, key));
   ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
   cost_ += CostOfValue(value.size());
@@ -168,8 +191,10 @@ absl::Status PageBuilder::VisitCompleted(uint64_t block, const HistoryAddress& a
 
 absl::Status PageBuilder::VisitUnstarted(uint64_t id, const BlockParts& parts, TaskReader& reader) {
   std::shared_ptr<const TaskBlock> block = parts.block;
-  if (block == nullptr && parts.finished != nullptr) {
-    ASSIGN_OR_RETURN(block, reader.Block(BlockId(id)));
+  if (block == nullptr && (parts.finished != nullptr || parts.unread)) {
+    cost_ += kTaskCost;
+    ASSIGN_OR_RETURN(const BlockOutline* read, reader.Block(BlockId(id), query_.filter.parts().payload));
+    block = read->block;
     cost_ += CostOfValue(block->body().size());
   }
   if (block == nullptr || !Reach(reader.ToWall(block->create_time()))) return absl::OkStatus();
@@ -216,7 +241,7 @@ absl::Status PageBuilder::Consider(TaskId id, TaskReader& reader, ReadTask read)
     return absl::OkStatus();
   }
   task.Clear();
-  RETURN_IF_ERROR(read({.payload = with_payload, .attempts = true}, &task));
+  RETURN_IF_ERROR(read({.attempts = true, .preview = with_payload}, &task));
   RETURN_IF_ERROR(reader.ReadLastError(id, &task));
   cost_ += CostOfValue(task.ByteSizeLong());
   Summarize(reader.wall_now(), &task);

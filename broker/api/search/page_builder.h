@@ -57,6 +57,11 @@ class PageBuilder {
   // True the first time that it sees a task of the current block.
   bool FirstVisit(TaskId task);
 
+  // Moves the position back to the end of the previous block.
+  void MoveBefore(uint64_t block, const TaskReader& reader);
+  // True: it has visited the entire range.
+  absl::StatusOr<bool> VisitRange(const RecentBlocksReply& core, const BlockRange& range, Sources sources,
+                                  TaskReader& reader);
   absl::Status VisitBlock(uint64_t id, const BlockParts& parts, TaskReader& reader);
   absl::Status VisitCompleted(uint64_t block, const HistoryAddress& address, TaskReader& reader);
   absl::Status VisitUnstarted(uint64_t id, const BlockParts& parts, TaskReader& reader);

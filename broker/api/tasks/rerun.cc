@@ -59,18 +59,24 @@ absl::StatusOr<v1::TaskSpec> SpecToRerun(v1::Task task) {
   return spec;
 }
 
-absl::StatusOr<TaskId> TaskOf(const Reply& reply) {
+}  // namespace
+
+absl::Status CheckRerunPermission(const std::optional<Grant>& grant, const v1::Task& task) {
+  if (!grant) return absl::OkStatus();
+  RETURN_IF_ERROR(workflows::CheckGraphPermissions(*grant, task.spec()));
+  return IsWaitingDeadLetter(task) ? grant->Check(Right::kSubmit, task.dead_letter_source()) : absl::OkStatus();
+}
+
+absl::StatusOr<TaskId> RerunTaskOf(const Reply& reply, size_t index) {
   if (absl::IsFailedPrecondition(reply.status)) {
     return absl::FailedPreconditionError(kQueueRefuses + std::string(reply.status.message()));
   }
   const auto* enqueued = std::get_if<EnqueueReply>(&reply.value);
   if (enqueued == nullptr) return reply.status;
-  const EnqueueResult& result = enqueued->results.front();
+  const EnqueueResult& result = enqueued->results[index];
   if (!result.duplicate) return result.task;
   return absl::AlreadyExistsError(fmt::format("task {} holds the same unique key", result.task.ToString()));
 }
-
-}  // namespace
 
 absl::StatusOr<Sized<EnqueueCommand>> ToRerun(v1::Task task, ApiLimits limits) {
   ASSIGN_OR_RETURN(const v1::TaskSpec spec, SpecToRerun(std::move(task)));
@@ -94,15 +100,13 @@ void Rerun(std::shared_ptr<TaskSource> source, const ApiLimits& limits, TaskId t
            std::shared_ptr<const std::string> principal, bool is_producer) {
   ReadTaskNow(source, task, {.payload = true}, [=, &limits](absl::StatusOr<v1::Task> found) {
     if (!found.ok()) return done(found.status());
-    absl::Status allowed = grant ? workflows::CheckGraphPermissions(*grant, found->spec()) : absl::OkStatus();
-    if (grant && IsWaitingDeadLetter(*found)) allowed.Update(grant->Check(Right::kSubmit, found->dead_letter_source()));
-    if (!allowed.ok()) return done(allowed);
+    if (const absl::Status allowed = CheckRerunPermission(grant, *found); !allowed.ok()) return done(allowed);
     auto sized = ToRerun(*std::move(found), limits);
     if (!sized.ok()) return done(sized.status());
     sized->command.request_id = request;
     sized->command.principal = principal;
     sized->command.is_producer = is_producer;
-    source->Ask(std::move(sized->command), sized->bytes, [done](const Reply& reply) { done(TaskOf(reply)); });
+    source->Ask(std::move(sized->command), sized->bytes, [done](const Reply& reply) { done(RerunTaskOf(reply, 0)); });
   });
 }
 

@@ -5,13 +5,13 @@
 
 #include "broker/api/fields.h"
 #include "broker/api/tasks/convert.h"
-#include "broker/api/tasks/history_locator.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/api/workflows/task_overview.h"
 #include "broker/core/files/records.h"
 #include "broker/core/output/read.h"
 #include "broker/model/labels.h"
 #include "broker/model/precedence.h"
+#include "broker/storage/history_reader.h"
 #include "broker/storage/task_records.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -121,17 +121,19 @@ absl::Status TaskReader::ReadParts(const TaskSnapshot& snapshot, const TaskParts
     ASSIGN_OR_RETURN(found, FillFromBlock(task, parts, out));
   }
   if (may_be_finished && !found) {
-    ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, Finishes(BlockId(task.block())));
+    ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, ReadAddresses(*store_, keys_, task));
     ASSIGN_OR_RETURN(found, FillFromHistory(task, addresses, parts, out));
   }
   if (!found && !ended && snapshot.place != Place::kRunning) return NoSuchTask(task);
   if (!found && snapshot.place == Place::kRunning) {
     // It has been completed since the core answered. It is shown as it was then, with what the history knows of it.
     v1::Task finished;
-    ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, Finishes(BlockId(task.block())));
-    ASSIGN_OR_RETURN(found, FillFromHistory(task, addresses, {.payload = parts.payload}, &finished));
+    ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, ReadAddresses(*store_, keys_, task));
+    ASSIGN_OR_RETURN(found,
+                     FillFromHistory(task, addresses, {.payload = parts.payload, .preview = parts.preview}, &finished));
     if (found) {
       out->mutable_spec()->Swap(finished.mutable_spec());
+      out->set_payload_size(finished.payload_size());
       *out->mutable_create_time() = finished.create_time();
     }
   }
@@ -286,10 +288,10 @@ absl::Status TaskReader::ShowDeadLetter(const records::TaskRecord& record, const
 }
 
 absl::StatusOr<bool> TaskReader::FillFromBlock(TaskId task, const TaskParts& parts, v1::Task* out) {
-  auto read = Block(BlockId(task.block()));
+  auto read = Block(BlockId(task.block()), parts.payload);
   if (absl::IsNotFound(read.status())) return false;
   RETURN_IF_ERROR(read.status());
-  const TaskBlock& block = **read;
+  const TaskBlock& block = *(*read)->block;
   const uint32_t slot = task.slot();
   if (slot >= block.slot_count()) return false;
   const TaskBlock::Entry& entry = block.lane_of(slot);
@@ -299,6 +301,8 @@ absl::StatusOr<bool> TaskReader::FillFromBlock(TaskId task, const TaskParts& par
     RETURN_IF_ERROR(FillNames(entry.queue, entry.type, entry.priority, out));
   } else {
     RETURN_IF_ERROR(FillSpec(block.spec(slot), parts, out));
+    const std::vector<uint64_t>& omitted = (*read)->omitted_bytes;
+    if (parts.preview && !omitted.empty()) out->set_payload_size(out->payload_size() + omitted[slot]);
   }
   const SlotExtras& extras = block.extras(slot);
   out->set_priority(static_cast<int32_t>(entry.priority));
@@ -314,7 +318,9 @@ absl::Status TaskReader::FillSpec(std::string_view spec, const TaskParts& parts,
   if (!out->mutable_spec()->ParseFromArray(spec.data(), static_cast<int>(spec.size()))) {
     return absl::DataLossError("its stored TaskSpec is corrupt");
   }
-  if (!parts.payload) {
+  if (parts.preview) {
+    out->set_payload_size(out->spec().payload().size());
+  } else if (!parts.payload) {
     out->mutable_spec()->clear_payload();
     if (!parts.result && !parts.files) out->mutable_spec()->clear_files();
     workflows::ClearStepPayloads(out->mutable_spec());
@@ -341,27 +347,9 @@ absl::Status TaskReader::FillFromChange(TaskId task, const records::TaskRecord& 
 
 absl::StatusOr<bool> TaskReader::FillFromHistory(TaskId task, const std::vector<HistoryAddress>& addresses,
                                                  const TaskParts& parts, v1::Task* out) {
-  std::vector<HistoryAddress> narrowed;
-  if (locator_ != nullptr) narrowed = locator_->Narrow(task, addresses);
-  for (const HistoryAddress& address : locator_ != nullptr ? narrowed : addresses) {
-    const std::string key = keys_.History(address.bucket, address.sequence);
-    auto value = store_->Get(Family::kHistory, key);
-    if (absl::IsNotFound(value.status())) continue;
-    RETURN_IF_ERROR(value.status());
-    ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, *value));
-    if (locator_ != nullptr) RETURN_IF_ERROR(locator_->Note(address, body));
-    bool found = false;
-    absl::Status status;
-    RETURN_IF_ERROR(VisitHistory(body, [&](const FinishedTask& finished) {
-      if (finished.task != task) return true;
-      found = true;
-      status = ReadFinished(finished, address.bucket, parts, out);
-      return false;
-    }));
-    RETURN_IF_ERROR(status);
-    if (found) return true;
-  }
-  return false;
+  return FindFinished(*store_, keys_, addresses, task, [&](const FinishedTask& finished, uint32_t bucket) {
+    return ReadFinished(finished, bucket, parts, out);
+  });
 }
 
 absl::Status TaskReader::ReadFinished(const FinishedTask& finished, uint32_t bucket, const TaskParts& parts,
@@ -369,7 +357,7 @@ absl::Status TaskReader::ReadFinished(const FinishedTask& finished, uint32_t buc
   RETURN_IF_ERROR(CheckQueueExists(finished.task, finished.queue));
   out->set_task_id(finished.task.ToString());
   if (parts.result) {
-    out->set_result(std::string(finished.result));
+    ASSIGN_OR_RETURN(*out->mutable_result(), ReadResult(*store_, keys_, finished, bucket));
     out->set_result_content_type(std::string(finished.content_type));
   }
   if (!finished.record.empty()) {
@@ -378,6 +366,11 @@ absl::Status TaskReader::ReadFinished(const FinishedTask& finished, uint32_t buc
       return absl::DataLossError("its history record is corrupt");
     }
     RETURN_IF_ERROR(ShowRecord(finished.task, record, parts, out));
+    if (parts.preview) out->set_payload_size(out->payload_size() + finished.detached_payload_bytes);
+    if (parts.payload && finished.detached_payload_bytes != 0) {
+      ASSIGN_OR_RETURN(const std::string rest, ReadDetached(*store_, keys_.DetachedPayload(bucket, finished.task)));
+      *out->mutable_spec()->mutable_payload() += rest;
+    }
     return ShowIdentifiers(finished.identifiers, out);
   }
   RETURN_IF_ERROR(FillNames(finished.queue, finished.type, finished.priority, out));
@@ -396,15 +389,6 @@ absl::Status TaskReader::ReadFinished(const FinishedTask& finished, uint32_t buc
     attempt->set_outcome(v1::ATTEMPT_OUTCOME_COMPLETED);
   }
   return absl::OkStatus();
-}
-
-absl::StatusOr<std::vector<HistoryAddress>> TaskReader::Finishes(BlockId block) {
-  const std::string key = keys_.Finishes(block);
-  auto value = store_->Get(Family::kIndex, key);
-  if (absl::IsNotFound(value.status())) return std::vector<HistoryAddress>();
-  RETURN_IF_ERROR(value.status());
-  ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, *value));
-  return DecodeAddresses(body);
 }
 
 void TaskReader::FillRunning(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out) {
@@ -532,19 +516,24 @@ absl::Status TaskReader::ReadLog(TaskId task, uint64_t after_position, v1::ListT
   return absl::IsNotFound(record.status()) ? absl::OkStatus() : record.status();
 }
 
-absl::StatusOr<std::shared_ptr<const TaskBlock>> TaskReader::Block(BlockId block) {
-  if (last_block_ != nullptr && last_block_->id() == block) return last_block_;
-  Family family = Family::kBlocks;
-  std::string key = keys_.Block(block);
-  auto value = store_->Get(family, key);
-  if (absl::IsNotFound(value.status())) {
-    key = keys_.CompactedBlock(block);
-    value = store_->Get(Family::kTasks, key);
+absl::StatusOr<const BlockOutline*> TaskReader::Block(BlockId block, bool with_payloads) {
+  const bool is_known = last_block_.block != nullptr && last_block_.block->id() == block;
+  if (is_known && (!with_payloads || last_block_.omitted_bytes.empty())) return &last_block_;
+  std::string key = keys_.Outline(block);
+  auto value = with_payloads ? absl::NotFoundError("") : store_->Get(Family::kIndex, key);
+  if (value.ok()) {
+    ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, *value));
+    ASSIGN_OR_RETURN(last_block_, BlockOutline::Parse(body));
+    return &last_block_;
   }
+  if (absl::IsNotFound(value.status())) value = store_->Get(Family::kBlocks, key = keys_.Block(block));
+  if (absl::IsNotFound(value.status())) value = store_->Get(Family::kTasks, key = keys_.CompactedBlock(block));
   RETURN_IF_ERROR(value.status());
-  ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, *value));
-  ASSIGN_OR_RETURN(last_block_, TaskBlock::Parse(std::string(body)));
-  return last_block_;
+  RETURN_IF_ERROR(OpenValue(key, *value).status());
+  value->erase(0, kEnvelopeBytes);
+  ASSIGN_OR_RETURN(std::shared_ptr<const TaskBlock> whole, TaskBlock::Parse(*std::move(value)));
+  UseBlock(std::move(whole));
+  return &last_block_;
 }
 
 absl::StatusOr<const records::QueueRecord*> TaskReader::Queue(QueueId queue) {

@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "broker/api/fields.h"
 #include "broker/core/effects.h"
+#include "broker/storage/block_outline.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
@@ -21,8 +22,6 @@
 #include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker {
-
-class HistoryLocator;
 
 // When a dead letter is shown as the dead task that it is for its callers, instead of as it is in its dead-letter
 // queue.
@@ -35,6 +34,8 @@ struct TaskParts {
   bool result = false;
   AsFailed as_failed = AsFailed::kNo;
   bool files = false;  // the lists of inputs and outputs, which `result` includes
+  // In place of `payload`: its size, and at least its first kPayloadPreviewBytes.
+  bool preview = false;
 };
 inline constexpr TaskParts kOutcomeParts = {.attempts = true, .result = true, .as_failed = AsFailed::kAlways};
 
@@ -54,9 +55,6 @@ class TaskReader {
   TaskReader(std::unique_ptr<StoreReader> store, uint8_t partition, ReadingTime time)
       : store_(std::move(store)), keys_(partition), time_(time) {}
 
-  // For a job that reads one of many tasks. `locator` must know that task, and outlive the reads.
-  void set_locator(HistoryLocator* locator) { locator_ = locator; }
-
   // NotFound: no such task, or it is finished and forgotten. DataLoss names the task.
   absl::Status Read(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out);
   // A task of which only the store knows.
@@ -74,8 +72,10 @@ class TaskReader {
   // Log lines after a position. A task without any has none.
   absl::Status ReadLog(TaskId task, uint64_t after_position, v1::ListTaskLogLinesResponse* out);
 
-  // NotFound if it is gone: all its tasks are finished.
-  absl::StatusOr<std::shared_ptr<const TaskBlock>> Block(BlockId block);
+  // The block, or its outline if that is enough. Valid until the next read. NotFound: all its tasks are finished.
+  absl::StatusOr<const BlockOutline*> Block(BlockId block, bool with_payloads);
+  // Saves reading a block that the caller has from this snapshot.
+  void UseBlock(std::shared_ptr<const TaskBlock> block) { last_block_ = {std::move(block)}; }
 
   // Whether tasks of this type are the roots of graphs.
   absl::StatusOr<bool> IsGraph(TypeId type);
@@ -98,7 +98,6 @@ class TaskReader {
   static absl::Status FillSpec(std::string_view spec, const TaskParts& parts, v1::Task* out);
   absl::StatusOr<bool> FillFromHistory(TaskId task, const std::vector<HistoryAddress>& addresses,
                                        const TaskParts& parts, v1::Task* out);
-  absl::StatusOr<std::vector<HistoryAddress>> Finishes(BlockId block);
   void Show(Time stored, google::protobuf::Timestamp* out) const { SetTimestamp(ToWall(stored), out); }
   void ShowAttempt(const records::AttemptRecord& record, v1::Attempt* out) const;
   void ShowProgress(const records::TaskRecord::Progress& progress, v1::Task* out) const;
@@ -115,9 +114,8 @@ class TaskReader {
   const std::unique_ptr<StoreReader> store_;
   const Keys keys_;
   const ReadingTime time_;
-  HistoryLocator* locator_ = nullptr;
   // A list meets the same few again and again.
-  std::shared_ptr<const TaskBlock> last_block_;
+  BlockOutline last_block_;
   absl::flat_hash_map<QueueId, std::unique_ptr<records::QueueRecord>> queues_;
   absl::flat_hash_map<TypeId, records::TypeRecord> types_;
 };

@@ -10,6 +10,7 @@
 #include "broker/api/tasks/convert.h"
 #include "broker/api/ticket_table.h"
 #include "broker/api/workflows/specs.h"
+#include "broker/core/state/core_state.h"
 #include "broker/core/state/lane_head.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -25,12 +26,16 @@ constexpr size_t kPayloadPerCost = 1'024;  // and so many bytes of a payload tha
 constexpr uint32_t kRunsMax = 256;
 constexpr uint32_t kRunningMax = 500;
 constexpr size_t kDoneMax = 256;
+constexpr size_t kTimersMin = 256;
 // Skipping history is much cheaper than reading tasks. A record counts as at least this many bytes.
 constexpr size_t kHistoryBytesPerCost = 1'024;
 constexpr size_t kHistoryRecordBytes = 128;
 // Marks a position within a history record as a task id. Brokers before format 6 counted entries, which a deletion
 // from the record would shift.
 constexpr uint64_t kFromTaskId = uint64_t{1} << 63;
+// Marks a position among the queue's own history records, as opposed to the shared ones.
+constexpr uint64_t kOwnHistory = uint64_t{1} << 63;
+constexpr size_t kHistorySeekCost = 4;
 
 bool Waits(v1::TaskState state) {
   return state == v1::TASK_STATE_SCHEDULED || state == v1::TASK_STATE_AVAILABLE || state == v1::TASK_STATE_RETRYABLE ||
@@ -96,7 +101,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     kDead = 4,       // newest first: place = end, task of the last
     kCancelled = 5,  // the same
     kCompleted = 6,  // the same: those with a record
-    kHistory = 7,    // newest first: place = bucket, sequence, kFromTaskId | next task
+    kHistory = 7,    // newest first: place = kOwnHistory | part << 32 | bucket, sequence, kFromTaskId | next task
     kEnd = 8,
   };
 
@@ -261,25 +266,22 @@ class Walker final : public std::enable_shared_from_this<Walker> {
   // True: the lane's runs in the reply have been visited to the end.
   absl::StatusOr<bool> VisitRuns(const LaneView& lane, uint64_t from_block, uint64_t from_slot) {
     for (const LaneRun& run : lane.runs) {
-      std::vector<uint16_t> slots = run.slots;
-      auto block = reader_->Block(run.block);
+      const auto block = reader_->Block(run.block, filter_->parts().payload);
       if (absl::IsNotFound(block.status())) continue;  // all its tasks are finished meanwhile
       if (absl::IsDataLoss(block.status())) {
         LogFor("rpc").error("block is unreadable: {}", ToStd(block.status().message()));
         continue;
       }
       RETURN_IF_ERROR(block.status());
-      if (!filter_->FitsCreateTime(reader_->ToWall((*block)->create_time()))) {
+      const std::shared_ptr<const TaskBlock> tasks = (*block)->block;
+      if (!filter_->FitsCreateTime(reader_->ToWall(tasks->create_time()))) {
         ++cost_;
         continue;
       }
-      if (slots.empty()) {
-        if (run.entry >= (*block)->entries().size())
-          return absl::DataLossError("a lane refers to a missing block entry");
-        const auto fresh = (*block)->FreshSlots(run.entry);
-        slots.assign(fresh.begin(), fresh.end());
-      }
-      for (uint16_t slot : slots) {
+      if (run.entry >= tasks->entries().size()) return absl::DataLossError("a lane refers to a missing block entry");
+      const auto fresh = tasks->FreshSlots(run.entry);
+      for (const uint16_t slot : fresh.subspan(std::min<size_t>(run.position, fresh.size()))) {
+        if (BlockState::Test(run.gone, slot)) continue;
         if (run.block.value() == from_block && slot < from_slot) continue;
         if (Full()) {
           MoveTo(kWaiting, lane.lane.value(), run.block.value(), slot);
@@ -297,6 +299,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
       uint32_t count = 0;
       TimerKind kind = TimerKind::kScheduled;
     };
+    const size_t runs_max = std::max<size_t>(kTimersMin, page_size_ + 1);
     std::vector<Run> runs;
     absl::Status broken;
     const Keys& keys = reader_->keys();
@@ -310,7 +313,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
                                             if (body.ok() && !DecodeTimer(*body, &run.count, &run.kind))
                                               broken = absl::DataLossError("a timer is corrupt");
                                             if (broken.ok()) runs.push_back(run);
-                                            return broken.ok() && runs.size() < kCostMax;
+                                            return broken.ok() && runs.size() < runs_max;
                                           }));
     RETURN_IF_ERROR(broken);
     for (const Run& run : runs) {
@@ -330,7 +333,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
         RETURN_IF_ERROR(Visit(task));
       }
     }
-    if (runs.size() < kCostMax) return true;
+    if (runs.size() < runs_max) return true;
     const Run& last = runs.back();
     MoveTo(kTimers, lane.value(), static_cast<uint64_t>(last.key.due), last.key.task.value() + last.count);
     return false;
@@ -386,34 +389,64 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     return absl::OkStatus();
   }
 
+  void MoveToHistory(const HistoryAddress& address) {
+    MoveTo(kHistory, (address.queue.empty() ? 0 : kOwnHistory) | uint64_t{address.part} << 32U | address.bucket,
+           address.sequence, kFromTaskId);
+  }
+
+  // In each bucket, the queue's own records come before the shared ones.
   absl::Status VisitHistoryRecords(QueueId queue) {
     const Keys& keys = reader_->keys();
-    const uint64_t bucket = token_.place[0];
-    const uint64_t sequence = token_.place[1];
-    const std::string begin(1, static_cast<char>(keys.partition()));
-    std::string end(1, static_cast<char>(keys.partition() + 1));
-    if (bucket != 0) {
-      end = keys.History(static_cast<uint32_t>(bucket), sequence);
-      end.push_back('\0');  // that record is visited again, for the entries not yet seen
+    while (!Full()) {
+      const uint64_t place = token_.place[0];
+      const HistoryAddress from = {static_cast<uint32_t>(place), token_.place[1],
+                                   (place & kOwnHistory) != 0 ? queue : QueueId(),
+                                   static_cast<uint32_t>((place & ~kOwnHistory) >> 32U)};
+      if (from.bucket != 0) RETURN_IF_ERROR(VisitHistoryFrom(queue, from));
+      if (Full()) break;
+      cost_ += kHistorySeekCost;
+      if (!from.queue.empty()) {
+        MoveToHistory({from.bucket, UINT64_MAX});
+        continue;
+      }
+      uint32_t bucket = 0;
+      const std::string end =
+          from.bucket != 0 ? keys.FirstOfBucket(from.bucket) : std::string(1, static_cast<char>(keys.partition() + 1));
+      RETURN_IF_ERROR(reader_->store().ScanBackward(Family::kHistory, keys.FirstOfBucket(1), end,
+                                                    [&bucket](std::string_view key, std::string_view) {
+                                                      bucket = Keys::BucketOfHistory(key);
+                                                      return false;
+                                                    }));
+      if (bucket == 0) {
+        NextPhase();
+        break;
+      }
+      MoveToHistory({bucket, UINT64_MAX, queue});
     }
+    return absl::OkStatus();
+  }
+
+  // Visits the records with the bucket and queue of `from`, backward. That record is visited again, for the entries
+  // not yet seen.
+  absl::Status VisitHistoryFrom(QueueId queue, const HistoryAddress& from) {
+    const Keys& keys = reader_->keys();
+    const std::string end = std::min(keys.History(from) + '\0', keys.PastHistoryOf(from.bucket, from.queue));
     absl::Status status;
     size_t bytes = 0;
+    const auto visit = [&](std::string_view key, std::string_view value) {
+      const HistoryAddress address = Keys::AddressOfHistory(key).value_or(from);
+      // The resumed record is free, or a large one would fill every page.
+      const bool resumed = address == from;
+      if (!resumed) MoveToHistory(address);
+      status = VisitHistoryRecord(queue, key, value, resumed);
+      if (!resumed) bytes += std::max(value.size(), kHistoryRecordBytes);
+      cost_ += bytes / kHistoryBytesPerCost;
+      bytes %= kHistoryBytesPerCost;
+      return status.ok() && !Full();
+    };
     RETURN_IF_ERROR(
-        reader_->store().ScanBackward(Family::kHistory, begin, end, [&](std::string_view key, std::string_view value) {
-          Decoder decoder(key.substr(1));
-          const HistoryAddress address = {decoder.Big32(), decoder.Big64()};
-          // The resumed record is free, or a large one would fill every page.
-          const bool resumed = address.bucket == bucket && address.sequence == sequence;
-          if (!resumed) MoveTo(kHistory, address.bucket, address.sequence, kFromTaskId);
-          status = VisitHistoryRecord(queue, key, value, resumed);
-          if (!resumed) bytes += std::max(value.size(), kHistoryRecordBytes);
-          cost_ += bytes / kHistoryBytesPerCost;
-          bytes %= kHistoryBytesPerCost;
-          return status.ok() && !Full();
-        }));
-    RETURN_IF_ERROR(status);
-    if (!Full()) NextPhase();
-    return absl::OkStatus();
+        reader_->store().ScanBackward(Family::kHistory, keys.History({from.bucket, 0, from.queue}), end, visit));
+    return status;
   }
 
   // Visits the record at the token's place, in the order of task ids.

@@ -7,13 +7,8 @@
 
 namespace penstock::broker {
 
-TaskWatch::TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener, std::string type,
-                     std::shared_ptr<HistoryLocator> locator)
-    : context_(context),
-      type_(std::move(type)),
-      locator_(std::move(locator)),
-      poster_(context.door, *this),
-      listener_(std::move(listener)) {}
+TaskWatch::TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener, std::string type)
+    : context_(context), type_(std::move(type)), poster_(context.door, *this), listener_(std::move(listener)) {}
 
 void TaskWatch::Start(TaskId task, bool only_end, bool until_failure) {
   ticket_ = context_.tickets.AddLasting(shared_from_this());
@@ -57,7 +52,6 @@ void TaskWatch::ReadNewest() {
       [self = shared_from_this(), snapshot = std::move(snapshot)](std::unique_ptr<TaskReader> reader) {
         const std::shared_ptr<Listener> to = self->listener();
         if (to == nullptr) return;
-        if (reader != nullptr) reader->set_locator(self->locator_.get());
         v1::Task task;
         absl::Status status = reader == nullptr ? StoppingError() : reader->Read(snapshot, kOutcomeParts, &task);
         if (status.ok()) status = lookup::CheckType(self->type_, task);

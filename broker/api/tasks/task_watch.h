@@ -31,8 +31,7 @@ class TaskWatch final : public Waiter, private CommandPoster::Owner, public std:
   };
 
   // The watch fails if the task does not have the type; empty: any.
-  TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener, std::string type,
-            std::shared_ptr<HistoryLocator> locator = nullptr);
+  TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener, std::string type);
 
   void Start(TaskId task, bool only_end, bool until_failure = false);
   // Ready for the next change.
@@ -52,7 +51,6 @@ class TaskWatch final : public Waiter, private CommandPoster::Owner, public std:
 
   ApiContext& context_;
   const std::string type_;
-  const std::shared_ptr<HistoryLocator> locator_;
   CommandPoster poster_;
   Ticket ticket_;  // constant after Start
 

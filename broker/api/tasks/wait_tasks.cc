@@ -12,7 +12,6 @@
 #include "broker/api/access/withhold.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
-#include "broker/api/tasks/history_locator.h"
 #include "broker/api/tasks/task_watch.h"
 #include "common/mutex.h"
 #include "common/status.h"
@@ -51,9 +50,6 @@ class ManyWaiter final : public OpenCall, public std::enable_shared_from_this<Ma
       MutexLock lock(mu_);
       timed_out_ |= timeout == 0;
       for (int i = 0; i < request.task_ids_size(); ++i) AddSlot(i, request.task_ids(i));
-      std::vector<TaskId> tasks;
-      for (const Slot& slot : slots_) tasks.push_back(slot.task);
-      locator_ = std::make_shared<HistoryLocator>(std::move(tasks));
       started_ = true;
     }
     Advance();
@@ -201,7 +197,7 @@ class ManyWaiter final : public OpenCall, public std::enable_shared_from_this<Ma
 
   void OpenWatch(size_t slot, TaskId task) {
     const auto listener = std::make_shared<SlotListener>(shared_from_this(), slot);
-    const auto watch = std::make_shared<TaskWatch>(context_, listener, "", locator_);
+    const auto watch = std::make_shared<TaskWatch>(context_, listener, "");
     listener->watch = watch;
     watch->Start(task, /*only_end=*/true);
     {
@@ -236,7 +232,6 @@ class ManyWaiter final : public OpenCall, public std::enable_shared_from_this<Ma
   const std::shared_ptr<const Pass> pass_;
   v1::WaitTasksResponse& response_;  // changed under mu_, until ended_
   Call& call_;
-  std::shared_ptr<HistoryLocator> locator_;  // constant once started_
 
   Mutex mu_;
   std::vector<Slot> slots_ ABSL_GUARDED_BY(mu_);  // the tasks of this partition

@@ -1,6 +1,8 @@
 #include "broker/core/answers/lane_position.h"
 
 #include <algorithm>
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "broker/core/state/state_codec.h"
@@ -8,11 +10,11 @@
 namespace penstock::broker {
 namespace {
 
-// Looked at, at most: blocks at either end of the lane, its stored segments (256 runs each), timers.
+// Looked at, at most: blocks at one end of the lane and their bytes, its stored segments (256 runs each), timers.
 constexpr uint64_t kBlocksRead = 32;
+constexpr uint64_t kBytesRead = 256 << 10;
 constexpr int kSegmentsRead = 16;
 constexpr int kTimersRead = 1'024;
-constexpr uint32_t kWholeRun = UINT32_MAX;
 
 uint64_t Scaled(uint64_t count, uint64_t part, uint64_t whole) {
   return whole == 0 ? 0
@@ -49,38 +51,102 @@ Runs ReadRuns(const CoreContext& context, const Lane& lane) {
   return all;
 }
 
-// Tasks of a run that still wait, before the slot.
-uint64_t CountRun(CoreContext& context, const FreshRun& run, uint32_t slot) {
-  const BlockState* state = context.state.FindBlock(run.block);
-  auto block = context.blocks.Load(run.block, state != nullptr && state->compacted);
-  if (!block.ok()) return 0;
-  const auto slots = (*block)->FreshSlots(run.entry);
-  uint64_t count = 0;
-  for (size_t position = run.position; position < slots.size() && slots[position] < slot; ++position) {
-    if (state == nullptr || !state->is_gone(slots[position])) ++count;
-  }
-  return count;
-}
+// What is known of the tasks in some runs.
+struct RunTally {
+  uint64_t certain = 0;
+  uint64_t enqueued = 0;  // in the other runs with a count; some of them may have left out of turn
+  uint64_t uncounted_runs = 0;
+};
 
-// Tasks of the first `runs` runs.
-CountEstimate CountFirst(CoreContext& context, const Lane& lane, const Runs& all, uint64_t runs) {
-  CountEstimate before;
-  uint64_t counted = 0;
-  for (; counted < std::min(runs, kBlocksRead) && all.is_read(counted); ++counted)
-    before.low += CountRun(context, all.at(counted), kWholeRun);
-  before.expected = before.high = before.low;
-  if (counted == runs) return before;
-  uint64_t behind = 0, counted_behind = 0;
-  for (uint64_t i = all.size(); i-- > runs && counted_behind < kBlocksRead && all.is_read(i); ++counted_behind) {
-    behind += CountRun(context, all.at(i), kWholeRun);
+// A lane's runs, divided at a task.
+class Division {
+ public:
+  Division(CoreContext& context, const Lane& lane, const Runs& all) : context_(context), lane_(lane), all_(all) {}
+
+  // The first `runs` runs are before the task. With `own_slot`, the next one has it.
+  CountEstimate CountBefore(uint64_t runs, std::optional<uint32_t> own_slot) {
+    if (own_slot) {
+      const auto [earlier, all] = ReadRun(all_.at(runs), *own_slot);
+      before_.certain = earlier;
+      behind_.certain = all - earlier;
+    }
+    const uint64_t next = runs + (own_slot ? 1 : 0);
+    Add(0, runs, &before_);
+    Add(next, all_.size(), &behind_);
+    // Counts fall short only in long lanes, after an upgrade, or where tasks have left out of turn.
+    if (const CountEstimate count = Estimate(); count.low != count.high) {
+      runs <= all_.size() - next ? Verify(0, runs, &before_) : Verify(next, all_.size(), &behind_);
+    }
+    return Estimate();
   }
-  const uint64_t waiting = lane.fresh_count - std::min(lane.fresh_count, behind);
-  if (counted_behind == all.size() - runs) return {waiting, waiting, waiting};
-  // What was not counted spreads over the runs that were not looked at.
-  const uint64_t rest = waiting - std::min(waiting, before.low);
-  before.high = waiting;
-  before.expected = before.low + Scaled(rest, runs - counted, all.size() - counted - counted_behind);
-  return before;
+
+ private:
+  void Add(uint64_t begin, uint64_t end, RunTally* tally) const {
+    for (uint64_t i = begin; i < end; ++i) {
+      if (!all_.is_read(i)) {
+        const uint64_t unread = std::min(end, all_.gap + all_.unread) - i;
+        tally->uncounted_runs += unread;
+        i += unread - 1;
+      } else if (all_.at(i).count == 0) {
+        ++tally->uncounted_runs;
+      } else {
+        tally->enqueued += Enqueued(all_.at(i));
+      }
+    }
+  }
+
+  // Reads the blocks of a few runs.
+  void Verify(uint64_t begin, uint64_t end, RunTally* tally) {
+    if (end - begin > kBlocksRead) return;
+    const uint64_t limit = context_.blocks.read_bytes() + kBytesRead;
+    for (uint64_t i = begin; i < end && all_.is_read(i) && context_.blocks.read_bytes() < limit; ++i) {
+      const FreshRun& run = all_.at(i);
+      tally->certain += ReadRun(run, 0).second;
+      run.count == 0 ? --tally->uncounted_runs : tally->enqueued -= Enqueued(run);
+    }
+  }
+
+  CountEstimate Estimate() const {
+    const uint64_t rest = lane_.fresh_count - std::min(lane_.fresh_count, before_.certain + behind_.certain);
+    const auto most = [rest](const RunTally& tally) {
+      return tally.uncounted_runs > 0 ? rest : std::min(rest, tally.enqueued);
+    };
+    const uint64_t enqueued = before_.enqueued + behind_.enqueued;
+    const uint64_t expected = rest <= enqueued
+                                  ? Scaled(rest, before_.enqueued, enqueued)
+                                  : before_.enqueued + Scaled(rest - enqueued, before_.uncounted_runs,
+                                                              before_.uncounted_runs + behind_.uncounted_runs);
+    const uint64_t high = most(before_);
+    const uint64_t low = std::min(high, rest - most(behind_));
+    return {before_.certain + std::clamp(expected, low, high), before_.certain + low, before_.certain + high};
+  }
+
+  static uint64_t Enqueued(const FreshRun& run) { return run.count - std::min(run.count, run.position); }
+
+  // How many tasks of the run still wait before the slot, and in all.
+  std::pair<uint64_t, uint64_t> ReadRun(const FreshRun& run, uint32_t slot) {
+    const BlockState* state = context_.state.FindBlock(run.block);
+    const auto block = context_.blocks.Load(run.block, state != nullptr && state->compacted);
+    if (!block.ok()) return {0, 0};  // all are finished, or their delivery reports the error
+    const auto slots = (*block)->FreshSlots(run.entry);
+    std::pair<uint64_t, uint64_t> counts(0, 0);
+    for (size_t position = run.position; position < slots.size(); ++position) {
+      if (state != nullptr && state->is_gone(slots[position])) continue;
+      counts.first += slots[position] < slot ? 1 : 0;
+      ++counts.second;
+    }
+    return counts;
+  }
+
+  CoreContext& context_;
+  const Lane& lane_;
+  const Runs& all_;
+  RunTally before_;
+  RunTally behind_;
+};
+
+CountEstimate CountFirst(CoreContext& context, const Lane& lane, const Runs& all, uint64_t runs) {
+  return Division(context, lane, all).CountBefore(runs, std::nullopt);
 }
 
 CountEstimate CountFresh(CoreContext& context, const Lane& lane, const Lifecycle::StoredTask& task, Time since,
@@ -111,12 +177,7 @@ CountEstimate CountFresh(CoreContext& context, const Lane& lane, const Lifecycle
     return before;
   }
   const auto index = static_cast<uint64_t>(own - all.read.begin());
-  CountEstimate before = CountFirst(context, lane, all, all.PlaceOf(index));
-  const uint64_t in_run = CountRun(context, *own, task.id.slot());
-  before.low += in_run;
-  before.expected += in_run;
-  before.high = std::min(before.high + in_run, lane.fresh_count - 1);
-  return before;
+  return Division(context, lane, all).CountBefore(all.PlaceOf(index), task.id.slot());
 }
 
 }  // namespace

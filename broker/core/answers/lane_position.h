@@ -16,9 +16,8 @@ struct CountEstimate {
   uint64_t high = 0;
 };
 
-// How many tasks of its own lane are handed out before a task that waits there since then, or is due then. Exact where
-// the task stands among the first or the last blocks of its lane, and the timers before it are not too many; otherwise
-// estimated from how many blocks are before it. Bounded work.
+// How many tasks of its own lane are handed out before a task that waits there since then, or is due then. It is an
+// estimate in the middle of a lane that is very long or has cancelled tasks, and behind many timers. Bounded work.
 CountEstimate CountBefore(CoreContext& context, Timers& timers, Lane* lane, const Lifecycle::StoredTask& task,
                           Time since);
 

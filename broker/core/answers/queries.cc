@@ -53,7 +53,7 @@ TaskSnapshot Queries::Snapshot(TaskId task) {
   const BlockState* block = context_.state.FindBlock(BlockId(task.block()));
   if (block != nullptr && block->is_finished(task.slot())) {
     snapshot.place = TaskSnapshot::Place::kFinished;
-    snapshot.finishes = block->finishes.ToVector();
+    snapshot.finishes = block->finishes.Find(task.slot());
     return snapshot;
   }
   auto stored = lifecycle_.Load(task);
@@ -136,21 +136,9 @@ void Queries::Answer(const ListLanesCommand& command) {
         return;
       }
       --runs_left;
-      LaneRun listed;
-      listed.block = run.block;
-      listed.entry = run.entry;
-      if (const BlockState* state = context_.state.FindBlock(run.block)) {
-        // Touched: say exactly what still waits. The block is in the cache or the store; its directory names the slots.
-        listed.compacted = state->compacted;
-        if (auto block = context_.blocks.Load(run.block, state->compacted); block.ok()) {
-          const auto slots = (*block)->FreshSlots(run.entry);
-          for (size_t position = run.position; position < slots.size(); ++position) {
-            if (!state->is_gone(slots[position])) listed.slots.push_back(slots[position]);
-          }
-        }
-        if (listed.slots.empty()) return;
-      }
-      view.runs.push_back(std::move(listed));
+      const BlockState* state = context_.state.FindBlock(run.block);
+      view.runs.push_back(
+          {run.block, run.entry, run.position, state != nullptr ? state->gone : std::vector<uint64_t>()});
     };
     if (lane->fresh_count > 0) {
       lane->runs.VisitFirst(add);
@@ -262,6 +250,8 @@ void Queries::Answer(const RecentBlocksCommand& command) {
     reply.blocks.push_back({block.id.value(), block.finished, block.finishes.body()});
   }
   AddRecentLeases(only, command.last, &reply);
+  reply.end = context_.state.next().block;
+  reply.open_summary = context_.summaries.EncodeOpen();
   context_.ReplyTo(command.ticket, std::move(reply));
 }
 

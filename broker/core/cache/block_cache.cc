@@ -66,10 +66,29 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadEntry(BlockId i
 
 absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::LoadSlot(BlockId id, uint32_t slot) {
   if (Block block = FindUsable(id); block != nullptr && block->Knows(slot)) return block;
-  if (const std::optional<LaneEntry> entry = shelves_.EntryOf(id, slot)) {
-    if (Block part = LoadShelved(id, *entry); part != nullptr && part->Knows(slot)) return part;
+  if (Block part = copies_.Read(id, slot)) return part;
+  const uint64_t reads = reads_;
+  const std::optional<LaneEntry> entry = shelves_.EntryOf(id, slot);
+  Block block = entry ? LoadShelved(id, *entry) : nullptr;
+  if (block == nullptr || !block->Knows(slot)) {
+    ASSIGN_OR_RETURN(block, LoadWhole(id));
   }
-  return LoadAndShelve(id);
+  if (reads_ > reads && block->Knows(slot)) CopyIfReread(*block, slot);
+  return block;
+}
+
+void BlockCache::CopyIfReread(const TaskBlock& read, uint32_t slot) {
+  const size_t needed = read.spec(slot).size();
+  if (read.body().size() < 3 * needed + options_.unneeded_bytes_to_copy) return;
+  if (++slot_reads_[read.id()] < options_.reads_to_copy) return;
+  slot_reads_.erase(read.id());
+  const absl::StatusOr<Block> whole = LoadWhole(read.id());  // who needs the whole block reports an error
+  if (whole.ok() && copies_.Add(**whole)) ++copied_blocks_;
+}
+
+absl::StatusOr<BlockCache::Block> BlockCache::LoadWhole(BlockId id) {
+  const BlockState* state = state_.FindBlock(id);
+  return Load(id, state != nullptr && state->compacted);
 }
 
 BlockCache::Block BlockCache::LoadShelved(BlockId id, LaneEntry entry) {
@@ -87,8 +106,7 @@ void BlockCache::KeepPart(const Block& part, LaneEntry entry) {
 
 absl::StatusOr<BlockCache::Block> BlockCache::LoadAndShelve(BlockId id) {
   const uint64_t reads = reads_;
-  const BlockState* state = state_.FindBlock(id);
-  ASSIGN_OR_RETURN(Block block, Load(id, state != nullptr && state->compacted));
+  ASSIGN_OR_RETURN(Block block, LoadWhole(id));
   if (reads_ > reads && block->entries().size() > 1 && ++times_read_[id] >= shelves_.ReadsToShelve(id)) {
     shelves_.Fill(block, [this](BlockId other) { return IsRemoved(other); });
   }
@@ -142,12 +160,14 @@ bool BlockCache::ClearShelves(BlockId last) {
     }
   }
   shelves_.Clear();
+  copies_.Clear();
   return true;
 }
 
 void BlockCache::Remove(BlockId id) {
   batches_.back().removed.insert(id);
   times_read_.erase(id);
+  slot_reads_.erase(id);
   shelves_.Remove(id);
   Erase(id);
 }
@@ -164,6 +184,7 @@ void BlockCache::Erase(uint64_t key) {
 void BlockCache::Erase(BlockId id) {
   Erase(KeyOf(id));
   Erase(KeyOf(id, kRest));
+  copies_.Remove(id);
 }
 
 }  // namespace penstock::broker

@@ -12,6 +12,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "broker/core/cache/shelves.h"
+#include "broker/core/cache/slot_copies.h"
 #include "broker/core/state/core_state.h"
 #include "broker/model/types.h"
 #include "broker/storage/keys.h"
@@ -22,12 +23,19 @@ namespace penstock::broker {
 
 // Blocks in memory, and parts of blocks: the least recently used go when there are more than `capacity` bytes, but
 // never one that is not in the store yet. Of a block that is mostly done its rest stays for longer, for lanes that are
-// behind the others. One that is needed by parts again and again is put on a shelf (shelves.h). Engine's thread only.
+// behind the others. One that is read again and again is put on a shelf (shelves.h) or copied by slot (slot_copies.h).
+// Engine's thread only.
 class BlockCache {
  public:
   BlockCache(const StoreReader& store, const Keys& keys, CoreState& state, size_t capacity,
              const ShelfOptions& options = {})
-      : store_(store), keys_(keys), state_(state), capacity_(capacity), shelves_(store, keys, capacity / 2, options) {}
+      : options_(options),
+        store_(store),
+        keys_(keys),
+        state_(state),
+        capacity_(capacity),
+        shelves_(store, keys, capacity / 2, options),
+        copies_(store) {}
 
   // NotFound: the block's last task is finished. DataLoss: it cannot be read.
   absl::StatusOr<std::shared_ptr<const TaskBlock>> Load(BlockId id, bool compacted);
@@ -41,13 +49,17 @@ class BlockCache {
   void Erase(BlockId id);
   // The block leaves the store with this batch: from now on it is NotFound, though the store still has it for a moment.
   void Remove(BlockId id);
-  // Discards all shelves. False: not yet, because a version of a block up to `last` is not committed.
+  // Discards all shelves and slot copies. False: not yet, because a version of a block up to `last` is not committed.
   bool ClearShelves(BlockId last);
 
   // Tasks are taken from blocks far apart.
   bool has_shelves() const { return !shelves_.empty(); }
   uint64_t shelved_tasks() const { return shelves_.collected_tasks(); }
-  const ShelfCounts& shelf_counts() const { return shelves_.counts(); }
+  ShelfCounts shelf_counts() const {
+    ShelfCounts counts = shelves_.counts();
+    counts.slot_copies = copied_blocks_;
+    return counts;
+  }
   // How many were read from the store.
   uint64_t reads() const { return reads_; }
   // The total size of the whole blocks among them.
@@ -92,7 +104,11 @@ class BlockCache {
   void KeepPart(const Block& part, LaneEntry entry);
   // As Load. A block with tasks of several lanes that was read often goes onto a shelf.
   absl::StatusOr<Block> LoadAndShelve(BlockId id);
+  absl::StatusOr<Block> LoadWhole(BlockId id);
+  // `read` has been read for one of its slots.
+  void CopyIfReread(const TaskBlock& read, uint32_t slot);
 
+  const ShelfOptions options_;
   const StoreReader& store_;
   const Keys& keys_;
   CoreState& state_;
@@ -104,7 +120,10 @@ class BlockCache {
   Pool parts_;
   absl::flat_hash_map<uint64_t, Recent::iterator> index_;
   absl::flat_hash_map<BlockId, uint32_t> times_read_;  // of blocks of several lanes
+  absl::flat_hash_map<BlockId, uint32_t> slot_reads_;  // of blocks without a copy
   Shelves shelves_;
+  SlotCopies copies_;
+  uint64_t copied_blocks_ = 0;
   struct Batch {
     std::vector<std::shared_ptr<const TaskBlock>> added;
     absl::flat_hash_set<BlockId> removed;

@@ -17,6 +17,19 @@ constexpr size_t kPartsAhead = 4;
 
 }  // namespace
 
+void AppendCheckedPart(const TaskBlock& block, uint32_t entry, absl::Span<const uint16_t> slots, std::string* out) {
+  const size_t begin = out->size();
+  out->append(kChecksumBytes, '\0');
+  block.AppendPart(entry, slots, out);
+  WriteBigEndian(&(*out)[begin], Crc32c(std::string_view(*out).substr(begin + kChecksumBytes)), kChecksumBytes);
+}
+
+std::shared_ptr<const TaskBlock> ParseCheckedPart(std::string_view stored) {
+  Decoder decoder(stored);
+  if (const uint32_t checksum = decoder.Big32(); !decoder.ok() || checksum != Crc32c(decoder.rest())) return nullptr;
+  return TaskBlock::ParsePart(std::string(decoder.rest())).value_or(nullptr);
+}
+
 Shelf::Extent* Shelf::ExtentOf(uint64_t order) {
   const auto behind = std::ranges::upper_bound(extents, order, {}, &Extent::order);
   if (behind != extents.begin() && HaveOneLevel((behind - 1)->order, order)) return &*(behind - 1);
@@ -41,9 +54,7 @@ void ShelfBuilder::Add(const TaskBlock& block) {
     levels[entry.level] = true;
     if (lanes_.size() < bytes_max_ / ScratchPages::kPageBytes) lanes_.insert(entry.lane);
     const size_t begin = parts.size();
-    parts.append(kChecksumBytes, '\0');
-    block.AppendPart(i, slots.Of(i), &parts);
-    WriteBigEndian(&parts[begin], Crc32c(std::string_view(parts).substr(begin + kChecksumBytes)), kChecksumBytes);
+    AppendCheckedPart(block, i, slots.Of(i), &parts);
     rows_.push_back(
         {OrderOf(entry, number), static_cast<uint32_t>(begin), static_cast<uint32_t>(parts.size() - begin)});
   }

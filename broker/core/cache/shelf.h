@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -72,6 +73,11 @@ inline bool HaveOneLevel(uint64_t order, uint64_t other) {
   return EntryOfOrder(order).level == EntryOfOrder(other).level;
 }
 inline bool HaveOneLane(uint64_t order, uint64_t other) { return EntryOfOrder(order).lane == EntryOfOrder(other).lane; }
+
+// A part with its checksum.
+void AppendCheckedPart(const TaskBlock& block, uint32_t entry, absl::Span<const uint16_t> slots, std::string* out);
+// Null: it is corrupt.
+std::shared_ptr<const TaskBlock> ParseCheckedPart(std::string_view stored);
 
 // Brings their beginning into the processor's cache, while other work goes on.
 inline void FetchParts(std::string_view parts) {

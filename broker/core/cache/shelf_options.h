@@ -6,7 +6,8 @@
 
 namespace penstock::broker {
 
-// The thresholds of shelves (README.md). Only tests change them, to reach every path with a small backlog.
+// The thresholds of shelves and slot copies (README.md). Only tests change them, to reach every path with a small
+// backlog.
 struct ShelfOptions {
   // Store reads of a block before it is shelved. For a few lagging lanes, rereading is cheaper than a shelf.
   uint32_t reads = 4;
@@ -32,6 +33,10 @@ struct ShelfOptions {
   size_t extent_bytes = 2 << 20;
   size_t piece_bytes_min = 768;  // below this, a page serves many lanes
   size_t piece_bytes_max = 8 << 10;
+
+  // A block gets a slot copy once it has been read this often for a single slot, with this much that was not needed.
+  uint32_t reads_to_copy = 2;
+  size_t unneeded_bytes_to_copy = 4 << 10;
 };
 
 // Rare events since the core started, for the simulation's coverage points.
@@ -39,6 +44,7 @@ struct ShelfCounts {
   uint64_t built_ahead = 0;
   uint64_t abandoned = 0;
   uint64_t failed_writes = 0;
+  uint64_t slot_copies = 0;
 };
 
 }  // namespace penstock::broker

@@ -6,7 +6,6 @@
 
 #include "broker/storage/envelope.h"
 #include "common/coding.h"
-#include "common/crc32c.h"
 
 namespace penstock::broker {
 namespace {
@@ -18,11 +17,11 @@ bool AreWorthPieces(const ShelfOptions& options, size_t lanes, size_t parts, siz
 
 // Null: it is damaged, or another part.
 Shelves::Block OpenPart(std::string_view stored, BlockId block, LaneEntry entry) {
-  Decoder decoder(stored);
-  if (const uint32_t checksum = decoder.Big32(); !decoder.ok() || checksum != Crc32c(decoder.rest())) return nullptr;
-  auto part = TaskBlock::ParsePart(std::string(decoder.rest()));
-  if (!part.ok() || (*part)->id() != block) return nullptr;
-  return (*part)->entry_of((*part)->part_slots().front()) == entry.number ? *std::move(part) : nullptr;
+  Shelves::Block part = ParseCheckedPart(stored);
+  if (part == nullptr || part->id() != block || part->entry_of(part->part_slots().front()) != entry.number) {
+    return nullptr;
+  }
+  return part;
 }
 
 }  // namespace

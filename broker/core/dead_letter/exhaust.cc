@@ -113,6 +113,7 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
       record->add_key_queue_ids(source->id.value());
   }
   usage::MoveSlot(context_.state, task, *stored.block, source, target);
+  context_.summaries.NoteMove(task, target->id);
   SlotExtras extras;
   extras.terms() = relocated.terms;
   context_.Put(Family::kTasks, context_.keys.Spec(task), MakeSpecRecord(extras, relocated.spec, place.group));

@@ -11,11 +11,14 @@
 #include "broker/core/flows/successor.h"
 #include "broker/core/output/streams.h"
 #include "broker/model/labels.h"
+#include "broker/storage/identifiers.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::dead_letter {
 namespace {
+
+constexpr size_t kMovedBytesPerCommand = 1 << 20;
 
 // The unique key that the copy of a task should have; empty: none. `spec` is relocated.
 std::string UniqueKeyAfterMove(const SlotExtras& extras, const v1::TaskSpec& spec, const QueueState& target) {
@@ -42,14 +45,22 @@ std::string ConfirmedSource(CoreState& state, const Lifecycle::StoredTask& task,
 }  // namespace
 
 void Mover::Apply(const MoveTaskCommand& command) {
-  const absl::StatusOr<MoveReply> moved = Move(command);
-  if (!moved.ok()) return context_.ReplyTo(command.ticket, moved.status());
+  absl::StatusOr<MoveReply> reply = Move(command, command.task);
+  if (!reply.ok()) return context_.ReplyTo(command.ticket, reply.status());
   context_.effects.needs_sync = true;
-  context_.ReplyTo(command.ticket, *moved);
+  bool goes_on = reply->task == command.task;
+  for (const TaskId task : command.following) {
+    if (!goes_on || moved_bytes_ >= kMovedBytesPerCommand) break;
+    absl::StatusOr<MoveReply> moved = Move(command, task);
+    if (!moved.ok()) break;  // the caller gets the error when it sends this task first
+    goes_on = moved->task == task;
+    reply->following.push_back(*std::move(moved));
+  }
+  context_.ReplyTo(command.ticket, *std::move(reply));
 }
 
-absl::StatusOr<MoveReply> Mover::Move(const MoveTaskCommand& command) {
-  ASSIGN_OR_RETURN(const Lifecycle::StoredTask task, LoadMovable(command.task));
+absl::StatusOr<MoveReply> Mover::Move(const MoveTaskCommand& command, TaskId id) {
+  ASSIGN_OR_RETURN(const Lifecycle::StoredTask task, LoadMovable(id));
   Lane* lane = context_.state.FindLane(task.lane);
   if (lane->queue->name != command.queue) return absl::NotFoundError("the task has left the queue");
   if (command.in_key_order && lane->key.fifo) {
@@ -93,6 +104,9 @@ absl::StatusOr<const QueueState*> Mover::FindTarget(const MoveTaskCommand& comma
 absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task) {
   v1::TaskSpec spec;
   RETURN_IF_ERROR(ParseRecord(task.spec(), &spec));
+  moved_bytes_ += task.spec().size();
+  // An earlier copy may hold the key.
+  if (!FindUniqueKey(task.spec()).empty()) env_.enqueuer.CloseBlock();
   const std::string name =
       command.target.empty() ? ConfirmedSource(context_.state, task, command.queue) : command.target;
   spec.mutable_headers()->erase(kDeadLetterSourceHeader);

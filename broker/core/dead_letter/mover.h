@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_DEAD_LETTER_MOVER_H_
 #define PENSTOCK_BROKER_CORE_DEAD_LETTER_MOVER_H_
 
+#include <cstddef>
 #include <optional>
 #include <vector>
 
@@ -22,7 +23,7 @@ class Mover {
   void Apply(const MoveTaskCommand& command);
 
  private:
-  absl::StatusOr<MoveReply> Move(const MoveTaskCommand& command);
+  absl::StatusOr<MoveReply> Move(const MoveTaskCommand& command, TaskId id);
   absl::StatusOr<Lifecycle::StoredTask> LoadMovable(TaskId task);
   std::optional<TaskId> FirstWaiting(Lane* lane);
   absl::StatusOr<const QueueState*> FindTarget(const MoveTaskCommand& command, const std::string& name);
@@ -34,6 +35,7 @@ class Mover {
   CoreContext& context_ = env_.context;
   Lifecycle& lifecycle_ = env_.lifecycle;
   Deliverer& deliverer_;
+  size_t moved_bytes_ = 0;
 };
 
 }  // namespace penstock::broker::dead_letter

@@ -8,6 +8,7 @@
 #include "broker/core/costs/messages.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/state/state_codec.h"
+#include "broker/storage/block_outline.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {
@@ -292,7 +293,9 @@ void Deliverer::AdvanceFront(Lane* lane, size_t position, uint32_t count) {
   // comes.
   const bool may_have_gaps = block.id() < first_new_block_ || (lane->rest != nullptr && lane->rest->has_gaps);
   taken_ += count;
-  context_.state.TouchBlock(block.id(), block.slot_count())->used_time = context_.now.wall;
+  BlockState* const state = context_.state.TouchBlock(block.id(), block.slot_count());
+  state->used_time = context_.now.wall;
+  if (!state->compacted && !MayHaveOutline(block)) state->may_have_outline = false;
   context_.state.SetFrontPosition(lane, static_cast<uint16_t>(position));
   context_.state.ChangeFresh(lane, -int64_t{count});
   context_.state.Count(lane->queue, Counter::kAvailable, -int64_t{count});

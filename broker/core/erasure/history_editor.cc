@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/history/addresses.h"
 #include "broker/core/lookup/key_index.h"
+#include "broker/storage/history_reader.h"
 #include "common/status.h"
 
 namespace penstock::broker::erasure {
@@ -16,21 +18,14 @@ constexpr size_t kMaxDirectories = 16;
 
 }  // namespace
 
-absl::StatusOr<std::vector<HistoryAddress>> HistoryAddressesOf(CoreContext& context, BlockId block) {
-  if (const BlockState* state = context.state.FindBlock(block)) return state->finishes.ToVector();
-  const std::string key = context.keys.Finishes(block);
-  const auto value = context.commit.Get(Family::kIndex, key);
-  if (absl::IsNotFound(value.status())) return std::vector<HistoryAddress>();
-  RETURN_IF_ERROR(value.status());
-  ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, *value));
-  return DecodeAddresses(body);
-}
-
 absl::Status FilterHistory(CoreContext& context, const std::string& key, std::string_view body,
                            absl::FunctionRef<bool(FinishedTask&)> keep) {
   const auto filter = [&](FinishedTask& task) {
     if (keep(task)) return true;
     lookup::RemoveEntries(context, lookup::EntriesOf(context.keys, task));
+    for (const std::string& detached : DetachedKeys(context.keys, task, Keys::BucketOfHistory(key))) {
+      context.commit.Delete(Family::kHistory, detached);
+    }
     return false;
   };
   ASSIGN_OR_RETURN(const std::string rest, RewriteHistory(body, filter));
@@ -64,25 +59,25 @@ absl::StatusOr<const FinishedTask*> HistoryEditor::Find(TaskId task) {
 }
 
 absl::Status HistoryEditor::Search(TaskId task, Directory* directory) {
-  ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, HistoryAddressesOf(context_, BlockId(task.block())));
-  for (size_t i = directory->addresses_read; i < addresses.size() && !directory->addresses.contains(task); ++i) {
-    if (addresses[i].sequence == context_.sequence) {
-      const auto open = context_.history.find(addresses[i].bucket);
-      if (open != context_.history.end() && open->second.TokenOf(task))
-        return absl::AbortedError("the task has completed in this step");
+  ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, HistoryAddressesOf(context_, task));
+  for (const HistoryAddress& address : addresses) {
+    if (address.sequence == context_.sequence) {
+      if (context_.history.TokenOf(address, task)) return absl::AbortedError("the task has completed in this step");
       continue;
     }
-    ASSIGN_OR_RETURN(const Record* record, Read(addresses[i]));
+    if (directory->read.contains(address)) continue;
+    ASSIGN_OR_RETURN(const Record* record, Read(address));
     for (const FinishedTask& entry : record->tasks) {
-      if (entry.task.block() == task.block()) directory->addresses[entry.task] = addresses[i];
+      if (entry.task.block() == task.block()) directory->addresses[entry.task] = address;
     }
-    directory->addresses_read = i + 1;
+    directory->read.insert(address);
+    if (directory->addresses.contains(task)) break;
   }
   return absl::OkStatus();
 }
 
 absl::StatusOr<HistoryEditor::Record*> HistoryEditor::Read(const HistoryAddress& address) {
-  const std::string key = context_.keys.History(address.bucket, address.sequence);
+  const std::string key = context_.keys.History(address);
   if (const auto known = records_.find(key); known != records_.end()) return &known->second;
   // The janitor's range deletion may be in flight, and a rewrite would undo it.
   if (EndOfBucket(address.bucket) <= context_.now.wall) return &records_[key];
@@ -111,7 +106,7 @@ void HistoryEditor::Remove(TaskId task) { ReplaceRecord(task, ""); }
 
 void HistoryEditor::ReplaceRecord(TaskId task, std::string record) {
   const HistoryAddress& address = directories_.at(BlockId(task.block())).addresses.at(task);
-  records_.at(context_.keys.History(address.bucket, address.sequence)).changed = true;
+  records_.at(context_.keys.History(address)).changed = true;
   changes_[task] = std::move(record);
 }
 

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -13,10 +14,7 @@
 
 namespace penstock::broker::erasure {
 
-// The history records that have, or had, tasks of the block.
-absl::StatusOr<std::vector<HistoryAddress>> HistoryAddressesOf(CoreContext& context, BlockId block);
-
-// Stores a history record without the entries that `keep` rejects, and removes those from the key index.
+// Stores a history record without the entries that `keep` rejects, and deletes their index entries and detached values.
 absl::Status FilterHistory(CoreContext& context, const std::string& key, std::string_view body,
                            absl::FunctionRef<bool(FinishedTask&)> keep);
 
@@ -40,12 +38,12 @@ class HistoryEditor {
   };
   // Where the tasks of a block are. It outlives a step, so that a long search can continue.
   struct Directory {
-    size_t addresses_read = 0;
+    std::set<HistoryAddress> read;
     bool searching = false;
     absl::btree_map<TaskId, HistoryAddress> addresses;
   };
 
-  // Reads the block's records until one has the task.
+  // Reads the records that may have the task until one does.
   absl::Status Search(TaskId task, Directory* directory);
   // A missing or expired record has no tasks.
   absl::StatusOr<Record*> Read(const HistoryAddress& address);

@@ -63,7 +63,7 @@ absl::Status QueueSweep::Advance() {
   const uint32_t first_bucket = BucketOf(context_.now.wall + 1);
   const char kind = record_.phase() == kCache ? 'C' : 'L';
   ASSIGN_OR_RETURN(const bool done, record_.phase() == kHistory
-                                        ? SweepPage(Family::kHistory, keys.History(first_bucket, 0), "")
+                                        ? SweepPage(Family::kHistory, keys.FirstOfBucket(first_bucket), "")
                                         : SweepPage(Family::kIndex, keys.First(kind), keys.Past(kind)));
   if (done) {
     record_.clear_next_key();
@@ -99,6 +99,16 @@ absl::StatusOr<bool> QueueSweep::SweepPage(Family family, const std::string& beg
     }
     record_.set_next_key(key + '\0');
   }
+  if (family == Family::kHistory && !done) {
+    // Skips the rest of what no deleted queue can have written.
+    const std::string& last = page.back().first;
+    const std::optional<HistoryAddress> address = Keys::AddressOfHistory(last);
+    if (!address) {
+      record_.set_next_key(context_.keys.History({Keys::BucketOfHistory(last), 0, QueueId(1)}));
+    } else if (!address->queue.empty() && context_.state.FindQueue(address->queue) != nullptr) {
+      record_.set_next_key(context_.keys.PastHistoryOf(address->bucket, address->queue));
+    }
+  }
   return done;
 }
 
@@ -111,6 +121,7 @@ absl::Status QueueSweep::SweepEntry(const std::string& key, std::string_view bod
 }
 
 absl::Status QueueSweep::SweepHistory(const std::string& key, std::string_view body) {
+  if (!Keys::AddressOfHistory(key)) return absl::OkStatus();  // it is deleted with its entry
   const auto has_queue = [this](const FinishedTask& task) { return context_.state.FindQueue(task.queue) != nullptr; };
   bool intact = true;
   RETURN_IF_ERROR(VisitHistory(body, [&](const FinishedTask& task) {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "broker/core/erasure/history_editor.h"
+#include "broker/core/history/addresses.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "common/status.h"
 
@@ -126,7 +126,7 @@ absl::StatusOr<std::optional<Time>> RetainedUntil(CoreContext& context, Lifecycl
   const absl::Status erasing = context.commit.Get(Family::kIndex, context.keys.Erasure(id)).status();
   if (erasing.ok()) return recheck;
   if (!absl::IsNotFound(erasing)) return erasing;
-  ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, HistoryAddressesOf(context, BlockId(id.block())));
+  ASSIGN_OR_RETURN(const std::vector<HistoryAddress> addresses, HistoryAddressesOf(context, id));
   Time last = 0;
   for (const HistoryAddress& address : addresses) last = std::max(last, EndOfBucket(address.bucket));
   return last > context.now.wall ? std::optional(last) : std::nullopt;

@@ -8,6 +8,7 @@
 #include "broker/core/state/format_boundary.h"
 #include "broker/core/state/id_salts.h"
 #include "broker/storage/history.h"
+#include "broker/storage/history_reader.h"
 
 namespace penstock::broker::flows {
 namespace {
@@ -127,9 +128,13 @@ absl::Status ValueViewer::ShowFinishedChild(const std::string& id, const std::st
   };
   const auto record = GetRecord<records::TaskRecord>(context.commit, Family::kTasks, context.keys.TaskRecord(child));
   if (absl::IsNotFound(record.status())) {
-    env_.lifecycle.FinishedUnder(child, nullptr,
-                                 [&](const FinishedTask& task) { show(task.queue, task.result, task.content_type); });
-    return absl::OkStatus();
+    absl::Status status;
+    env_.lifecycle.FinishedUnder(child, [&](const FinishedTask& task, uint32_t bucket) {
+      const absl::StatusOr<std::string> result = ReadResult(context.commit, context.keys, task, bucket);
+      if (result.ok()) show(task.queue, *result, task.content_type);
+      status = result.status();
+    });
+    return status;
   }
   if (!record.ok() || !record->has_result()) return record.status();
   ASSIGN_OR_RETURN(const records::ResultRecord result,

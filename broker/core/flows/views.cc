@@ -215,7 +215,8 @@ absl::StatusOr<v1::GetWorkflowResponse> FindWorkflow(Env& env, const GetStepsCom
   std::string past;
   // A task of a deleted queue has a record until the janitor reaches it.
   const bool deleted = task.ok() || env.context.commit.Get(Family::kTasks, env.context.keys.TaskRecord(id)).ok();
-  if (deleted || !env.lifecycle.FinishedUnder(id, &past))
+  const auto keep_record = [&past](const FinishedTask& finished, uint32_t) { past = finished.record; };
+  if (deleted || !env.lifecycle.FinishedUnder(id, keep_record))
     return absl::NotFoundError(fmt::format("task {} not found", id.ToString()));
   records::TaskRecord record;
   RETURN_IF_ERROR(ParseRecord(past, &record));

@@ -97,7 +97,7 @@ absl::Status Backfill::IndexValue(Family family, std::string_view key, std::stri
     return absl::OkStatus();
   }
   const uint32_t bucket = decoder.Big32();
-  if (EndOfBucket(bucket) <= context_.now.wall) return absl::OkStatus();
+  if (EndOfBucket(bucket) <= context_.now.wall || !Keys::AddressOfHistory(key)) return absl::OkStatus();
   ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
   return VisitHistory(body, [&](const FinishedTask& task) {
     const Entries entries = EntriesOf(context_.keys, task);

@@ -12,7 +12,7 @@
 
 namespace penstock::broker::lookup {
 
-// Builds the key index of a store that has none: after an upgrade from formats 1 to 5, and after a repair. Then it
+// Builds the key index of a store that has none: after an upgrade from formats 3 to 5, and after a repair. Then it
 // migrates the failed tasks of formats before 7; see tasks/unscoped_keys.h.
 class Backfill {
  public:

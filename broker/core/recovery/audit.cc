@@ -21,9 +21,11 @@ void Audit::Run() {
   CountTimers();
   CountPurged();
   CountRecords();
+  ReadSummaries();
   CountHistory();
   CountSlots();
   CheckIndexes();
+  CheckSummariesAndOutlines();
   CheckKeyIndex();
   CheckExpiry();
   AuditFeatureRecords(*this);

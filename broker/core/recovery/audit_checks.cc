@@ -8,6 +8,7 @@
 #include "broker/core/recovery/store_audit.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/model/release.h"
+#include "broker/storage/block_outline.h"
 #include "broker/storage/history.h"
 #include "common/coding.h"
 
@@ -81,6 +82,38 @@ void Audit::CheckIndexes() {
       known = known || (garbage.lane == id && segment >= garbage.begin && segment < garbage.end);
     }
     if (!known) Problem("segment {} of lane {} is orphaned", segment, id.value());
+  });
+}
+
+void Audit::ReadSummaries() {
+  Each(Family::kIndex, 'b', [&](std::string_view key, std::string_view value) {
+    absl::StatusOr<BlockSummary> summary = BlockSummary::Parse(Open(key, value, "block summary"));
+    Need(summary.status(), "block summary");
+    if (summary.ok()) summaries_.emplace(summary->last(), *std::move(summary));
+  });
+}
+
+void Audit::CheckSummary(TaskId task, QueueId queue) {
+  const auto found = summaries_.lower_bound(task.block());
+  if (found == summaries_.end() || !found->second.Covers(task.block())) return;
+  if (!found->second.queues[queue].test(task.block() - found->second.first)) {
+    ProblemOf(task, "the summary of its block hides task {} from searches");
+  }
+}
+
+void Audit::CheckSummariesAndOutlines() {
+  for (const auto& [task, record] : records_) CheckSummary(task, QueueId(record.queue_id()));
+  for (const auto& [id, block] : blocks_) {
+    for (uint32_t slot = 0; slot < block->slot_count(); ++slot) {
+      CheckSummary(TaskId(context_.options.partition, id.value(), slot), block->lane_of(slot).queue);
+    }
+  }
+  Each(Family::kIndex, 'o', [&](std::string_view key, std::string_view value) {
+    const BlockId id(Decoder(key.substr(2)).Big64());
+    const auto block = blocks_.find(id);
+    if (block == blocks_.end() || Open(key, value, "outline") != EncodeOutline(*block->second)) {
+      Problem("the outline of block {} is orphaned, or differs from it", id.value());
+    }
   });
 }
 

@@ -3,11 +3,13 @@
 #include <algorithm>
 
 #include "absl/algorithm/container.h"
+#include "broker/core/history/addresses.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/recovery/store_audit.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/state/state_codec.h"
 #include "broker/storage/history.h"
+#include "broker/storage/history_reader.h"
 #include "common/coding.h"
 
 namespace penstock::broker::recovery {
@@ -51,6 +53,10 @@ uint64_t Audit::CountRun(const FreshRun& run, LaneId id, const Lane* lane) {
   const TaskBlock& block = *found->second;
   const BlockState* state = context_.state.FindBlock(run.block);
   const auto slots = block.FreshSlots(run.entry);
+  if (run.count != 0 && run.count != slots.size()) {
+    Problem("lane {} counts {} tasks in block {}, which has {}", id.value(), run.count, run.block.value(),
+            slots.size());
+  }
   uint64_t count = 0;
   for (size_t position = run.position; position < slots.size(); ++position) {
     const TaskId task(context_.options.partition, run.block.value(), slots[position]);
@@ -245,24 +251,44 @@ void Audit::CountRecords() {
 }
 
 void Audit::CountHistory() {
+  std::set<std::string> detached;
+  std::map<std::string, TaskId> expected;
   Scan(Family::kHistory, "", "", "history", [&](std::string_view key, std::string_view value) {
-    ++report_.history_records;
     const std::string_view body = Open(key, value, "history");
+    const std::optional<HistoryAddress> address = Keys::AddressOfHistory(key);
+    if (!address) {
+      detached.emplace(key);
+      return;
+    }
+    ++report_.history_records;
     if (body.empty()) return;
-    Need(VisitHistory(body,
-                      [&](const FinishedTask& finished) {
-                        CountFinished(finished.task, finished.queue);
-                        // The janitor deletes the entries of a bucket before its history.
-                        const bool retained = EndOfBucket(Decoder(key.substr(1)).Big32()) > report_.applied.time_micros;
-                        key_index_.Expect(lookup::EntriesOf(context_.keys, finished), retained);
-                        stored_bytes_.AddFinished(key, finished);
-                        return true;
-                      }),
-         "history");
+    const auto count = [&](const FinishedTask& finished) {
+      CountFinished(finished, *address);
+      for (std::string& own : DetachedKeys(context_.keys, finished, address->bucket)) {
+        expected[std::move(own)] = finished.task;
+      }
+      return true;
+    };
+    Need(VisitHistory(body, count), "history");
   });
+  for (const auto& [key, task] : expected) {
+    if (detached.erase(key) == 0) ProblemOf(task, "the result or input of task {} is missing");
+  }
+  if (!detached.empty()) Problem("{} results or inputs in the history are orphaned", detached.size());
 }
 
-void Audit::CountFinished(TaskId task, QueueId queue) {
+void Audit::CountFinished(const FinishedTask& finished, const HistoryAddress& address) {
+  const TaskId task = finished.task;
+  const QueueId queue = finished.queue;
+  // The janitor deletes the index entries of a bucket before its history.
+  const bool retained = EndOfBucket(address.bucket) > report_.applied.time_micros;
+  key_index_.Expect(lookup::EntriesOf(context_.keys, finished), retained);
+  stored_bytes_.AddFinished(address, finished);
+  CheckSummary(task, queue);
+  const auto listed = HistoryAddressesOf(context_, task);  // CheckIndexes reports an error
+  if (retained && listed.ok() && !std::ranges::contains(*listed, address)) {
+    ProblemOf(task, "task {} is in the history, but its block does not list it");
+  }
   ++counters_[queue].completed_total;
   const BlockId id(task.block());
   const BlockState* state = context_.state.FindBlock(id);

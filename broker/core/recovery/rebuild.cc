@@ -110,11 +110,8 @@ absl::Status Rebuilder::SaveProducers() {
     new_.commit.Put(Family::kIndex, key, value);
     const BlockId block(Decoder(key.substr(2)).Big64());
     if (blocks_.contains(block)) return absl::OkStatus();
-    uint32_t last = 0;
-    if (const auto history = history_.find(block); history != history_.end()) {
-      for (const HistoryAddress& address : history->second.addresses) last = std::max(last, address.bucket);
-    }
-    new_.forgotten[last].emplace_back(key);
+    const auto history = history_.find(block);
+    new_.forgotten[history != history_.end() ? history->second.addresses.LastBucket() : 0].emplace_back(key);
     return absl::OkStatus();
   });
 }
@@ -122,11 +119,9 @@ absl::Status Rebuilder::SaveProducers() {
 // What is forgotten when its time has passed; among it where the history of blocks stands that are gone.
 absl::Status Rebuilder::SaveLists() {
   for (const auto& [id, block] : history_) {
-    uint32_t last = 0;
-    for (const HistoryAddress& address : block.addresses) last = std::max(last, address.bucket);
     const std::string key = keys_.Finishes(id);
-    new_.PutBody(Family::kIndex, key, AddressList(block.addresses).body());
-    new_.forgotten[last].push_back(key);
+    new_.PutBody(Family::kIndex, key, block.addresses.body());
+    new_.forgotten[block.addresses.LastBucket()].push_back(key);
     RETURN_IF_ERROR(copier_.FlushIfFull());
   }
   uint64_t number = 0;

@@ -3,6 +3,7 @@
 #include "broker/core/recovery/rebuilder.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/storage/envelope.h"
+#include "broker/storage/history_reader.h"
 #include "broker/storage/task_records.h"
 #include "common/coding.h"
 #include "common/status.h"
@@ -60,24 +61,36 @@ void Rebuilder::RecoverKnown() {
 
 absl::Status Rebuilder::LoadHistory() {
   return copier_.Each(Family::kHistory, "", "", [&](std::string_view key, std::string_view value) -> absl::Status {
-    Decoder decoder(key.substr(1));
-    HistoryAddress address;
-    address.bucket = decoder.Big32();
-    address.sequence = decoder.Big64();
-    report_.applied.sequence = std::max(report_.applied.sequence, address.sequence);
-    new_.commit.Put(Family::kHistory, key, value);
+    const std::optional<HistoryAddress> address = Keys::AddressOfHistory(key);
+    if (!address) return absl::OkStatus();  // it is copied with its entry
+    report_.applied.sequence = std::max(report_.applied.sequence, address->sequence);
     ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
-    return VisitHistory(body, [&](const FinishedTask& finished) {
+    const auto keep = [&](const FinishedTask& finished) {
       ++report_.finished;
       See(finished.token.value(), finished.end_time);
       ++completed_[finished.queue];
       NoteUsed(BlockId(finished.task.block()));
       BlockHistory& block = history_[BlockId(finished.task.block())];
       block.finished.insert(finished.task.slot());
-      if (block.addresses.empty() || !(block.addresses.back() == address)) block.addresses.push_back(address);
-      return true;
-    });
+      block.addresses.Add(*address, finished.task.slot());
+      return CopyDetached(finished, address->bucket);
+    };
+    ASSIGN_OR_RETURN(const std::string kept, RewriteHistory(body, keep));
+    if (!kept.empty()) new_.PutBody(Family::kHistory, std::string(key), kept);
+    return absl::OkStatus();
   });
+}
+
+// False if one is lost. The task is then forgotten, as if its history record were lost.
+bool Rebuilder::CopyDetached(const FinishedTask& task, uint32_t bucket) {
+  std::vector<std::pair<std::string, std::string>> values;
+  for (const std::string& key : DetachedKeys(keys_, task, bucket)) {
+    absl::StatusOr<std::string> value = ReadDetached(from_, key);
+    if (!value.ok()) return false;
+    values.emplace_back(key, *std::move(value));
+  }
+  for (const auto& [key, value] : values) new_.PutBody(Family::kHistory, key, value);
+  return true;
 }
 
 // Finished tasks whose record is lost: the index tells how they ended.

@@ -296,7 +296,7 @@ absl::Status Rebuilder::RebuildBlock(const Block& its_block, bool compacted) {
   if (state != nullptr) {
     state->compacted = compacted;
     // The living block has its addresses from now on.
-    if (auto history = history_.extract(id)) state->finishes = AddressList(history.mapped().addresses);
+    if (auto history = history_.extract(id)) state->finishes = std::move(history.mapped().addresses);
   }
   RestoreRuns(block, state);
   // What the state notes for a delta is of no use here.
@@ -327,7 +327,10 @@ void Rebuilder::RestoreRuns(const TaskBlock& block, const BlockState* state) {
     if (count == 0) continue;
     Lane* lane = LaneOf(entry.lane_key(), entry.group);
     const uint32_t kind = entry.fifo ? FreshRun::Kind(entry.type, entry.priority) : 0;
-    new_.state.AppendRun(lane, {block.id(), block.create_time(), static_cast<uint16_t>(index), 0, kind}, count);
+    new_.state.AppendRun(
+        lane,
+        {block.id(), block.create_time(), static_cast<uint16_t>(index), 0, kind, static_cast<uint16_t>(slots.size())},
+        count);
     new_.state.Count(lane->queue, Counter::kAvailable, count);
     if (lane->runs.ShouldSpill()) {
       const std::string key = keys_.Segment(lane->id, lane->runs.segment_end());

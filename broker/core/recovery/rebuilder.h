@@ -29,7 +29,7 @@ namespace penstock::broker::recovery {
 // What history says of a block's tasks.
 struct BlockHistory {
   std::set<uint32_t> finished;
-  std::vector<HistoryAddress> addresses;
+  AddressList addresses;
 };
 
 // A task with all that is stored of it.
@@ -86,6 +86,7 @@ class Rebuilder {
   absl::Status LoadNames();
   void RecoverKnown();
   absl::Status LoadHistory();
+  bool CopyDetached(const FinishedTask& task, uint32_t bucket);
   absl::Status LoadDone();
   absl::Status FindBlocks();
   absl::Status ForEachBlock(absl::FunctionRef<absl::Status(const Block& block, bool compacted)> visit);

@@ -16,6 +16,7 @@
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/core/usage/recount.h"
+#include "broker/storage/block_summary.h"
 #include "broker/storage/task_block.h"
 #include "broker/storage/task_records.h"
 #include "fmt/format.h"
@@ -72,7 +73,7 @@ class Audit : public AuditReader {
   void CountTimers();
   void CountRecords();
   void CountHistory();
-  void CountFinished(TaskId task, QueueId queue);
+  void CountFinished(const FinishedTask& finished, const HistoryAddress& address);
   void CountSlots();
 
   // In audit_checks.cc.
@@ -80,6 +81,9 @@ class Audit : public AuditReader {
   void CheckHolder(TaskId task, std::string_view key);
   void CheckKeyIndex();
   void CheckIndexes();
+  void ReadSummaries();
+  void CheckSummary(TaskId task, QueueId queue);
+  void CheckSummariesAndOutlines();
   void CheckExpiry();
   void CheckWorkflows();
   void CheckFiles();
@@ -93,6 +97,7 @@ class Audit : public AuditReader {
   std::set<SessionNumber> sessions_;
   std::set<SessionNumber> pollers_;
   std::map<BlockId, std::shared_ptr<const TaskBlock>> blocks_;
+  std::map<uint64_t, BlockSummary> summaries_;  // by their last block
   std::map<TaskId, records::TaskRecord> records_;
   std::map<TaskId, std::unique_ptr<ChangedTask>> changed_;
   std::map<QueueId, uint64_t> bytes_;  // of TaskSpecs that wait

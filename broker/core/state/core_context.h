@@ -11,6 +11,7 @@
 #include "absl/container/btree_map.h"
 #include "broker/core/cache/block_cache.h"
 #include "broker/core/effects.h"
+#include "broker/core/history/open_history.h"
 #include "broker/core/options.h"
 #include "broker/core/quota/accounts.h"
 #include "broker/core/schedule_runs/tracker.h"
@@ -19,6 +20,7 @@
 #include "broker/core/state/core_state.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/stats/collector.h"
+#include "broker/core/summaries/summaries.h"
 #include "broker/core/usage/ledger.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
@@ -47,6 +49,7 @@ struct CoreContext {
   broker::stats::Collector stats{state};
   broker::usage::Ledger usage{*this};
   quota::Accounts quotas{*this};
+  BlockSummaries summaries{*this};
 
   ClockNote clock;
   // What clocks on the wall show, for what people name by it.
@@ -66,7 +69,7 @@ struct CoreContext {
   CoreNow now;
   uint64_t sequence = 0;
   Effects effects;
-  absl::btree_map<uint32_t, HistoryBuilder> history;              // by bucket
+  OpenHistory history{*this};
   absl::btree_map<uint32_t, std::vector<std::string>> forgotten;  // keys of kIndex to delete, by bucket
   struct NewRelations {
     QueueId queue;

@@ -166,10 +166,11 @@ void CoreState::AppendRun(Lane* lane, const FreshRun& run, uint32_t tasks) {
   lane->runs.Append(run);
   lane->fresh_count += tasks;
   std::string& operations = changes_.lanes[static_cast<size_t>(lane->change)].operations;
-  PutVarint(&operations, run.block.value());
-  PutSigned(&operations, run.since);
-  PutVarint(&operations, run.entry);
-  if (lane->key.fifo) PutVarint(&operations, run.kind);
+  char bytes[4 * kVarintBytesMax];
+  char* end = WriteVarint(WriteVarint(bytes, run.block.value()), ZigZag(run.since));
+  end = WriteVarint(end, run.entry_and_count());
+  if (lane->key.fifo) end = WriteVarint(end, run.kind);
+  operations.append(bytes, static_cast<size_t>(end - bytes));
 }
 
 std::vector<FreshRun> CoreState::SpillBack(Lane* lane) {
@@ -430,7 +431,7 @@ void CoreState::End(TaskId task, const Ending& ending, BlockState* block, uint64
     SetBit(block->finished, task.slot(), block->total);
     --block->alive;
   }
-  if (ending.bucket != 0) block->finishes.Add({ending.bucket, sequence});
+  if (ending.bucket != 0) block->finishes.Add({ending.bucket, sequence, ending.queue, ending.part}, task.slot());
 }
 
 // --- meters ---

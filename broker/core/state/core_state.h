@@ -98,8 +98,8 @@ struct QueueState {
   std::map<std::string, uint64_t> pinned = {};  // by release; see releases/counts.h
 };
 
-// A block of which something has been taken, and which still holds living tasks. In this order its members fill two
-// lines of the processor's cache, and a delivery needs the first one only.
+// A block of which something has been taken, and which still holds living tasks. In this order of its members, a
+// delivery needs only one line of the processor's cache.
 struct BlockState {
   BlockId id;
   uint32_t total = 0;
@@ -108,6 +108,7 @@ struct BlockState {
   Time used_time = 0;               // when it was made, or a task of it last left its lane in turn
   uint32_t droppable = UINT32_MAX;  // slots that still have their spec; 0 if the block is too small to be compacted
   bool compacted = false;
+  bool may_have_outline = true;  // saves a deletion; see block_outline.h
   // Bitmaps over slots.
   std::vector<uint64_t> gone;  // left their lane out of turn; empty until one has
   std::vector<uint64_t> finished;
@@ -122,7 +123,7 @@ struct BlockState {
 
 // What can happen to a lane's runs; noted in order, so that a replay does exactly the same.
 enum class RunOperation : uint8_t {
-  kAppend = 1,       // varint(block) signed(since) varint(entry), in a FIFO lane varint(kind)
+  kAppend = 1,       // varint(block) signed(since) varint(entry and count), in a FIFO lane varint(kind)
   kSpill = 2,        // back became a segment
   kPop = 3,          // the front run is done with
   kLoadSegment = 4,  // the first segment was read
@@ -242,7 +243,10 @@ inline uint64_t& CounterOf(QueueCounters& counters, Counter counter) {
 struct Ending {
   bool lease_removed = false;
   bool slot_finished = false;
-  uint32_t bucket = 0;  // its history stands in this bucket of this commit; 0: it has none
+  // Its HistoryAddress in this commit. Bucket 0: it has none.
+  uint32_t bucket = 0;
+  QueueId queue = {};
+  uint32_t part = 0;
 };
 
 class CoreState {

@@ -17,7 +17,7 @@ char* WriteSigned(char* out, uint64_t difference) { return WriteVarint(out, ZigZ
 char* PutRun(char* out, const FreshRun& run, const FreshRun& base) {
   out = WriteSigned(out, run.block.value() - base.block.value());
   out = WriteSigned(out, static_cast<uint64_t>(run.since) - static_cast<uint64_t>(base.since));
-  out = WriteVarint(out, run.entry);
+  out = WriteVarint(out, run.entry_and_count());
   out = WriteVarint(out, run.position);
   return WriteVarint(out, run.kind ^ base.kind);
 }
@@ -26,7 +26,7 @@ FreshRun GetRun(Decoder& decoder, const FreshRun& base) {
   FreshRun run;
   run.block = BlockId(base.block.value() + static_cast<uint64_t>(decoder.Signed()));
   run.since = static_cast<Time>(static_cast<uint64_t>(base.since) + static_cast<uint64_t>(decoder.Signed()));
-  run.entry = static_cast<uint16_t>(decoder.Varint());
+  run.set_entry_and_count(decoder.Varint());
   run.position = static_cast<uint16_t>(decoder.Varint());
   run.kind = static_cast<uint32_t>(decoder.Varint()) ^ base.kind;
   return run;

@@ -28,6 +28,14 @@ struct FreshRun {
   uint16_t position = 0;
   // Of a FIFO key's lane, whose key names neither: 24 bits of type, then 4 of priority and 4 of precedence.
   uint32_t kind = 0;
+  uint16_t count = 0;  // of its tasks when they were enqueued; 0: unknown, before format 7
+
+  // Stored in one number.
+  uint64_t entry_and_count() const { return entry | uint64_t{count} << TaskId::kSlotBits; }
+  void set_entry_and_count(uint64_t both) {
+    entry = static_cast<uint16_t>(both % TaskId::kSlotsMax);
+    count = static_cast<uint16_t>(both >> TaskId::kSlotBits);
+  }
 
   static constexpr uint32_t kTypesMax = (1 << 24) - 1;
   static uint32_t Kind(TypeId type, uint8_t priority) {
@@ -42,7 +50,7 @@ struct FreshRun {
 // A long lane's runs are stored away in segments of this many.
 inline constexpr uint64_t kSegmentRuns = 256;
 
-// Runs one behind the other in some ten bytes each, where a FreshRun takes 24. A million lanes have millions of them.
+// Runs one behind the other in some ten bytes each, where a FreshRun takes 32. A million lanes have millions of them.
 class PackedRuns {
  public:
   PackedRuns() = default;

@@ -41,6 +41,7 @@ enum Section : char {
   kRunCosts = 40,
   kReservationTime = 41,
   kMeterUsage = 42,
+  kCoverageQueue = 43,
 };
 
 enum LeaseFlag : uint8_t {
@@ -52,7 +53,13 @@ enum LeaseFlag : uint8_t {
   kOtherLane = 32,
   kOtherAttempt = 64
 };
-enum EndingFlag : uint8_t { kLeaseRemoved = 1, kSlotFinished = 2, kHasHistory = 4, kHistoryAsBefore = 8 };
+enum EndingFlag : uint8_t {
+  kLeaseRemoved = 1,
+  kSlotFinished = 2,
+  kHasHistory = 4,
+  kHistoryAsBefore = 8,
+  kOtherRecord = 16
+};
 
 // Flattened, because GCC stops inlining std::string::push_back in a unit of this size.
 template <class... Numbers>
@@ -98,11 +105,16 @@ void GetStoredBytes(Decoder& decoder, CoreState* state) {
 
 void PutCoverage(std::string* out, const usage::Coverage& coverage) {
   PutSection(out, kCoverage, coverage.start_block, coverage.start_sequence, coverage.next_block, coverage.next_task,
-             coverage.next_history.first, coverage.next_history.second);
+             coverage.next_history.bucket, coverage.next_history.sequence);
+  if (coverage.next_history.queue != 0) PutSection(out, kCoverageQueue, coverage.next_history.queue);
 }
 
 usage::Coverage GetCoverage(Decoder& decoder) {
-  return {decoder.Varint(), decoder.Varint(), decoder.Varint(), decoder.Varint(), {decoder.Varint(), decoder.Varint()}};
+  return {decoder.Varint(),
+          decoder.Varint(),
+          decoder.Varint(),
+          decoder.Varint(),
+          {.bucket = decoder.Varint(), .sequence = decoder.Varint()}};
 }
 
 // Beside the priority: whether there is a name, and whether it is that of a FIFO key.
@@ -178,7 +190,7 @@ void PutRuns(std::string* out, absl::Span<const FreshRun> runs, bool fifo) {
     // A backlog has millions of them: each is appended in one piece.
     char bytes[5 * kVarintBytesMax];
     char* end = WriteVarint(WriteVarint(bytes, run.block.value()), ZigZag(run.since));
-    end = WriteVarint(WriteVarint(end, run.entry), run.position);
+    end = WriteVarint(WriteVarint(end, run.entry_and_count()), run.position);
     if (fifo) end = WriteVarint(end, run.kind);
     out->append(bytes, static_cast<size_t>(end - bytes));
   }
@@ -199,8 +211,9 @@ std::vector<FreshRun> GetRuns(Decoder& decoder, bool fifo) {
   const uint64_t count = decoder.Varint();
   runs.reserve(std::min(count, kSegmentRuns));
   for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
-    FreshRun run{BlockId(decoder.Varint()), decoder.Signed(), static_cast<uint16_t>(decoder.Varint()),
-                 static_cast<uint16_t>(decoder.Varint())};
+    FreshRun run{BlockId(decoder.Varint()), decoder.Signed()};
+    run.set_entry_and_count(decoder.Varint());
+    run.position = static_cast<uint16_t>(decoder.Varint());
     if (fifo) run.kind = GetVarint32(decoder);
     runs.push_back(run);
   }
@@ -416,7 +429,8 @@ absl::Status ReplayRuns(std::string_view operations, Lane* lane, SegmentReader r
   while (decoder.ok() && !decoder.done()) {
     switch (static_cast<RunOperation>(decoder.Byte())) {
       case RunOperation::kAppend: {
-        FreshRun run{BlockId(decoder.Varint()), decoder.Signed(), static_cast<uint16_t>(decoder.Varint())};
+        FreshRun run{BlockId(decoder.Varint()), decoder.Signed()};
+        run.set_entry_and_count(decoder.Varint());
         if (lane->key.fifo) run.kind = GetVarint32(decoder);
         state->AppendRun(lane, run, 0);
         break;
@@ -521,13 +535,16 @@ std::string EncodeDelta(CoreState& state) {
   if (!changes.endings.empty()) {
     PutSection(&out, kEndings, changes.endings.size());
     TaskDifferences tasks;
-    uint32_t bucket = 0;
+    Ending last;
     for (const auto& [task, ending] : changes.endings) {
-      const int history = ending.bucket == 0 ? 0 : ending.bucket == bucket ? kHistoryAsBefore : kHasHistory;
+      const int history = ending.bucket == 0 ? 0 : ending.bucket == last.bucket ? kHistoryAsBefore : kHasHistory;
+      const bool other_record = history != 0 && (ending.queue != last.queue || ending.part != last.part);
       tasks.Put(&out, task);
       out.push_back(static_cast<char>((ending.lease_removed ? kLeaseRemoved : 0) |
-                                      (ending.slot_finished ? kSlotFinished : 0) | history));
-      if (history == kHasHistory) PutVarint(&out, bucket = ending.bucket);
+                                      (ending.slot_finished ? kSlotFinished : 0) | history |
+                                      (other_record ? kOtherRecord : 0)));
+      if (history == kHasHistory) PutVarint(&out, last.bucket = ending.bucket);
+      if (other_record) PutVarints(&out, (last.queue = ending.queue).value(), last.part = ending.part);
     }
   }
   LeaseWriter leases(&out, changes.leased.size());
@@ -650,6 +667,12 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
       case kStoredBytes:
         GetStoredBytes(decoder, state);
         break;
+      case kCoverageQueue: {
+        usage::Coverage coverage = state->coverage();
+        coverage.next_history.queue = GetVarint32(decoder);
+        state->SetCoverage(coverage);
+        break;
+      }
       case kCoverage:
         state->SetCoverage(GetCoverage(decoder));
         break;
@@ -744,13 +767,17 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
       case kEndings: {
         const uint64_t count = decoder.Varint();
         TaskDifferences tasks;
-        uint32_t bucket = 0;
+        HistoryAddress last;
         for (uint64_t i = 0; i < count && decoder.ok(); ++i) {
           const TaskId task = tasks.Get(decoder);
           const uint8_t flags = decoder.Byte();
-          if ((flags & kHasHistory) != 0) bucket = GetVarint32(decoder);
+          if ((flags & kHasHistory) != 0) last.bucket = GetVarint32(decoder);
+          if ((flags & kOtherRecord) != 0) {
+            last.queue = QueueId(GetVarint32(decoder));
+            last.part = GetVarint32(decoder);
+          }
           const Ending ending{(flags & kLeaseRemoved) != 0, (flags & kSlotFinished) != 0,
-                              (flags & (kHasHistory | kHistoryAsBefore)) != 0 ? bucket : 0};
+                              (flags & (kHasHistory | kHistoryAsBefore)) != 0 ? last.bucket : 0, last.queue, last.part};
           BlockState* block = state->FindBlock(BlockId(task.block()));
           if (block != nullptr && task.slot() >= block->total)
             return absl::DataLossError("a delta ends an unknown slot");
@@ -790,8 +817,7 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
           return absl::DataLossError("a checkpoint's block has bits set for nonexistent slots");
         }
         for (uint64_t word : block->finished) block->alive -= static_cast<uint32_t>(__builtin_popcountll(word));
-        ASSIGN_OR_RETURN(const std::vector<HistoryAddress> finishes, DecodeAddresses(decoder.Bytes()));
-        block->finishes = AddressList(finishes);
+        ASSIGN_OR_RETURN(block->finishes, AddressList::Decode(decoder.Bytes()));
         break;
       }
       case kSegmentGarbage: {

@@ -21,9 +21,9 @@
 //                         details: varint(session) varint(queue) varint(type) priority varint(attempt) signed(create)
 //                         signed(start)
 //     8  leases updated   varint(n) n x (signed(task - before) flags:1 signed(start))
-//     9  endings          varint(n) n x (signed(task - before) flags:1 [varint(bucket)])
+//     9  endings          varint(n) n x (signed(task - before) flags:1 [varint(bucket)] [varint(queue) varint(part)])
 //                         flags: 1 lease removed, 2 slot finished, 4 has history in bucket, 8 in the bucket
-//                         that was named last
+//                         that was named last, 16 the queue and part of its history record change (format 7)
 //    10  lane purged      varint(lane) varint(first segment) varint(end segment) varint(timed) fifo:1 runs
 //    11  purge progress   bytes(varint(lane) operation:1 ...)
 //    15  meter            varint(throttle) scope:8 signed(when its bucket is full, in ns since 1970) signed(cooled
@@ -42,6 +42,7 @@
 //    41  reservation time varint(task) signed(time); follows the run costs (format 7)
 //    42  meter usage      varint(throttle) scope:8 varint(total cost) varint(count) varint(n) n x (signed(end - before)
 //                         varint(amount)); follows the meter (format 7)
+//    43  coverage queue   varint(queue of the next history record); follows the coverage (format 7)
 //   and in checkpoints only:
 //    20  lane             varint(lane) lane-key varint(first segment) varint(end segment)
 //                         varint(deleted segments) runs(front, or none) packed(before the segments) packed(back) counts
@@ -56,6 +57,7 @@
 //   packed = varint(n) [varint(size of base) bytes([base] n x run)]      base: a run that is done with
 //   run  = signed(block) signed(since) varint(entry) varint(position) varint(kind); from the second on, the base
 //          included, block and since are differences to the first one's, and kind is xored with its kind
+//   entry = the directory entry in the low 14 bits, and from format 7 on the number of tasks above them
 //   bits = varint(words) words x 8 bytes
 
 #include <cstdint>

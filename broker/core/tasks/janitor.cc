@@ -12,13 +12,14 @@
 #include "broker/core/tenancy/producers.h"
 #include "broker/core/uids/retention.h"
 #include "broker/core/usage/buckets.h"
+#include "broker/storage/block_outline.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
 
 constexpr int kTasksPerTick = 256;
-constexpr int kBlocksPerTick = 4;
+constexpr int kBlocksPerTick = 16;
 constexpr int kListsPerTick = 16;
 constexpr int kPurgedRunsPerTick = 64;
 constexpr int kQueuesPerLook = 256;
@@ -27,7 +28,10 @@ constexpr int kQueuesPerLook = 256;
 constexpr size_t kCompactBytes = 4 << 10;
 constexpr Span kCompactRest = kMinute;
 constexpr Span kCompactPause = kSecond;
-constexpr int kBlocksPerLook = 64;
+constexpr int kBlocksPerLook = 1'024;
+// While blocks wait for their compaction, this much is read after each short pause.
+constexpr size_t kCompactBytesPerTick = 512 << 10;
+constexpr Span kCompactShortPause = 20 * kMilli;
 // Each start extends the request ids, so frequent restarts need another bound. A bucket is a minute in which the broker
 // accepted requests, so neither an outage nor a crash loop counts. Trimming several at once saves scans.
 constexpr size_t kKeptBucketsMax = 30;
@@ -80,7 +84,7 @@ bool Janitor::Tick() {
   if (next_bucket_ <= context_.now.wall) done = ForgetBuckets() && done;
   if (!context_.state.purged_lanes().empty()) done = ClearPurged() && done;
   if (context_.queue_deleted) done = ClearDeletedQueues() && done;
-  if (next_compaction_ <= context_.now.wall) CompactBlock();
+  if (next_compaction_ <= context_.now.wall) CompactBlocks();
   // What the above added is due later, or at once with a retention of 0.
   next_retention_ = std::min(next_retention_, std::exchange(context_.retention_added, kNever));
   return done && next_retention_ > context_.now.wall;
@@ -192,9 +196,9 @@ bool Janitor::ForgetBuckets() {
     }
   }
   if (!list_cursor_.empty() || TrimKeptBuckets()) return false;
-  if (!usage::ExpireBuckets(context_, passed)) return false;
-  const std::string first = context_.keys.History(0, 0);
-  const std::string end = context_.keys.History(passed + 1, 0);
+  if (!context_.summaries.Sweep() || !usage::ExpireBuckets(context_, passed)) return false;
+  const std::string first = context_.keys.FirstOfBucket(0);
+  const std::string end = context_.keys.FirstOfBucket(passed + 1);
   bool any = false;
   status = context_.commit.Scan(Family::kHistory, first, end, [&](auto, auto) {
     any = true;
@@ -382,13 +386,20 @@ bool Janitor::ClearDeletedQueues() {
   return false;
 }
 
+void DeleteOriginalBlock(CoreContext& context, const BlockState& state) {
+  context.commit.SingleDelete(Family::kBlocks, context.keys.Block(state.id));
+  if (state.may_have_outline && state.total <= kOutlineSlotsMax) {
+    context.commit.Delete(Family::kIndex, context.keys.Outline(state.id));
+  }
+}
+
 size_t DropFinishedSlots(CoreContext& context, const TaskBlock& block, BlockState* state) {
   state->droppable = state->alive;
   const std::string body = block.Compact([&](uint32_t slot) { return state->is_finished(slot); });
   const std::string key = context.keys.CompactedBlock(state->id);
   context.commit.Put(Family::kTasks, key, SealValue(key, body));
   if (!state->compacted) {
-    context.commit.SingleDelete(Family::kBlocks, context.keys.Block(state->id));
+    DeleteOriginalBlock(context, *state);
     context.state.MarkCompacted(state);
   }
   auto compacted = TaskBlock::Parse(body);
@@ -397,10 +408,15 @@ size_t DropFinishedSlots(CoreContext& context, const TaskBlock& block, BlockStat
   return body.size();
 }
 
-void Janitor::CompactBlock() {
+void Janitor::CompactBlocks() {
   next_compaction_ = context_.now.wall + kCompactPause;
   auto it = context_.state.blocks().upper_bound(compaction_cursor_);
+  size_t bytes = 0;
   for (int i = 0; i < kBlocksPerLook; ++i, ++it) {
+    if (bytes >= kCompactBytesPerTick) {
+      next_compaction_ = context_.now.wall + kCompactShortPause;
+      return;
+    }
     if (it == context_.state.blocks().end()) {
       compaction_cursor_ = BlockId();
       return;
@@ -414,13 +430,12 @@ void Janitor::CompactBlock() {
     if (!is_worth_it()) continue;
     auto block = context_.blocks.Load(state->id, state->compacted);
     if (!block.ok()) continue;
+    bytes += std::max((*block)->body().size(), kCompactBytes);
     state->used_time = std::max(state->used_time, (*block)->create_time());
     state->droppable = 0;
     if ((*block)->body().size() < kCompactBytes) continue;
     for (uint32_t slot = 0; slot < state->total; ++slot) state->droppable += !(*block)->dropped(slot);
-    if (!is_worth_it()) continue;
-    DropFinishedSlots(context_, **block, state);
-    return;
+    if (is_worth_it()) DropFinishedSlots(context_, **block, state);
   }
 }
 

@@ -12,6 +12,8 @@
 
 namespace penstock::broker {
 
+// Deletes a block that is not compacted, and its outline.
+void DeleteOriginalBlock(CoreContext& context, const BlockState& state);
 // Rewrites a block without the data of its finished tasks, and returns its new size.
 size_t DropFinishedSlots(CoreContext& context, const TaskBlock& block, BlockState* state);
 
@@ -36,7 +38,7 @@ class Janitor {
   bool ExpireTasks();
   bool ClearPurged();
   bool ClearDeletedQueues();
-  void CompactBlock();
+  void CompactBlocks();
   // Returns how many of its tasks had a parent to report to.
   uint32_t FinishPurgedRun(const FreshRun& run);
   Time FirstTime(char kind);

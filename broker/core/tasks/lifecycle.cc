@@ -5,8 +5,11 @@
 
 #include "broker/core/conditions/failures.h"
 #include "broker/core/files/task_files.h"
+#include "broker/core/history/addresses.h"
+#include "broker/core/tasks/janitor.h"
 #include "broker/core/tenancy/producers.h"
 #include "broker/core/usage/slots.h"
+#include "broker/storage/history_reader.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -119,46 +122,24 @@ records::TaskRecord Lifecycle::TakeRecord(const Lease& lease) {
   return RecordOf(lease);
 }
 
-std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task, std::string* past,
-                                                     const std::function<void(const FinishedTask&)>& visit) {
+std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task, const VisitFinished& visit) {
   auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
   if (record.ok() && context_.state.FindQueue(QueueId(record->queue_id())) == nullptr) return std::nullopt;
   if (record.ok()) return FencingToken(record->last_token());
-  std::vector<HistoryAddress> addresses;
-  if (const BlockState* block = context_.state.FindBlock(BlockId(task.block()))) {
-    addresses = block->finishes.ToVector();
-  } else {
-    const std::string key = context_.keys.Finishes(BlockId(task.block()));
-    auto value = context_.commit.Get(Family::kIndex, key);
-    if (!value.ok()) return std::nullopt;
-    auto body = OpenValue(key, *value);
-    if (!body.ok()) return std::nullopt;
-    auto decoded = DecodeAddresses(*body);
-    if (decoded.ok()) addresses = *std::move(decoded);
-  }
+  const auto addresses = HistoryAddressesOf(context_, task);
+  if (!addresses.ok()) return std::nullopt;
   std::optional<FencingToken> token;
-  for (const HistoryAddress& address : addresses) {
-    if (address.sequence == context_.sequence) {
-      // Finished in the batch that is being built.
-      if (auto history = context_.history.find(address.bucket); history != context_.history.end()) {
-        token = history->second.TokenOf(task);
-      }
-      if (token) break;
-      continue;
-    }
-    const std::string key = context_.keys.History(address.bucket, address.sequence);
-    auto value = context_.commit.Get(Family::kHistory, key);
-    if (!value.ok()) continue;
-    auto body = OpenValue(key, *value);
-    if (!body.ok()) continue;
-    (void)VisitHistory(*body, [&](const FinishedTask& finished) {
-      if (finished.task == task && context_.state.FindQueue(finished.queue) != nullptr) token = finished.token;
-      if (token && past != nullptr) *past = finished.record;
-      if (token && visit) visit(finished);
-      return !token.has_value();
-    });
-    if (token) break;
+  for (const HistoryAddress& address : *addresses) {
+    if (address.sequence == context_.sequence) token = context_.history.TokenOf(address, task);
+    if (token) return token;
   }
+  const auto note = [&](const FinishedTask& finished, uint32_t bucket) {
+    if (context_.state.FindQueue(finished.queue) != nullptr) token = finished.token;
+    if (token && visit) visit(finished, bucket);
+    return absl::OkStatus();
+  };
+  const absl::Status status = FindFinished(context_.commit, context_.keys, *addresses, task, note).status();
+  if (!status.ok()) context_.Unreadable(status, "the history of task " + task.ToString());
   return token;
 }
 
@@ -251,7 +232,7 @@ void Lifecycle::NotifyWatchers(TaskId task, State state, uint32_t attempt, std::
       snapshot.progress_time = record->progress().time();
     }
     if (const BlockState* block = context_.state.FindBlock(BlockId(task.block())); block != nullptr) {
-      snapshot.finishes = block->finishes.ToVector();
+      snapshot.finishes = block->finishes.Find(task.slot());
     }
   }
   watchers_.Notify(snapshot);
@@ -339,7 +320,11 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
   // A dead task keeps its payload, to be redriven.
   if (!dead && ran) usage::ReleaseSlot(context_, *end.lease, queue);
   if (!dead && !ran) usage::ReleaseSlot(context_, task, end.lane.queue);
-  if (ran || !dead) FreeSlot(task, {ran, !dead, end.bucket}, block);
+  if (end.history != nullptr) {
+    FreeSlot(task, {ran, !dead, end.history->bucket, end.history->queue, end.history->part}, block);
+  } else if (ran || !dead) {
+    FreeSlot(task, {ran, !dead}, block);
+  }
 }
 
 void Lifecycle::FreeSlot(TaskId task, const Ending& ending, BlockState* block) {
@@ -349,14 +334,12 @@ void Lifecycle::FreeSlot(TaskId task, const Ending& ending, BlockState* block) {
   if (block->compacted) {
     context_.commit.Delete(Family::kTasks, context_.keys.CompactedBlock(block->id));
   } else {
-    context_.commit.SingleDelete(Family::kBlocks, context_.keys.Block(block->id));
+    DeleteOriginalBlock(context_, *block);
   }
   if (!block->finishes.empty()) {
-    uint32_t last = 0;
-    for (const HistoryAddress& address : block->finishes.ToVector()) last = std::max(last, address.bucket);
     const std::string key = context_.keys.Finishes(block->id);
     context_.PutBody(Family::kIndex, key, block->finishes.body());
-    context_.forgotten[last].push_back(key);
+    context_.forgotten[block->finishes.LastBucket()].push_back(key);
   }
   if (context_.has_producers) tenancy::RetireProducers(context_, *block);
   context_.blocks.Remove(block->id);

@@ -356,9 +356,9 @@ class Lifecycle {
   // As Load; FailedPrecondition for a completed task that only history knows.
   absl::StatusOr<StoredTask> LoadUnfinished(TaskId task);
   // Under which lease a task was finished, if it was and that is still known.
-  // `past` receives the record that a committed or sealed history has of it, and `visit` the whole entry.
-  std::optional<FencingToken> FinishedUnder(TaskId task, std::string* past = nullptr,
-                                            const std::function<void(const FinishedTask&)>& visit = nullptr);
+  // `visit` receives its entry and bucket in a committed or sealed history.
+  using VisitFinished = std::function<void(const FinishedTask&, uint32_t bucket)>;
+  std::optional<FencingToken> FinishedUnder(TaskId task, const VisitFinished& visit = nullptr);
 
  private:
   // Attempt records kept of a task: a handler that snoozes for ever must not fill the disk. As many as a task may have
@@ -462,7 +462,7 @@ class Lifecycle {
     Lease* lease = nullptr;  // null: it waited
     std::string_view result = {};
     std::string_view content_type = {};
-    uint32_t bucket = 0;                          // of its history; 0: it has none
+    const HistoryAddress* history = nullptr;      // null: it has none
     const records::TaskRecord* record = nullptr;  // required if it is dead or cancelled
   };
   // The one door out of a task's life: what is kept of it has been written, and its unique key is free. Gives up its

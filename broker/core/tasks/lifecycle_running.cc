@@ -14,6 +14,7 @@
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/limits.h"
 #include "broker/storage/identifiers.h"
+#include "broker/storage/payload_preview.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
@@ -113,8 +114,11 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
   const Span retention = RetentionOfResult(context_, *lease, *queue);
   const uint32_t bucket = retention > 0 ? BucketOf(context_.now.wall + retention) : 0;
   if (!lease->identifiers.empty()) RetireIndexEntries(context_, *lease, record, bucket);
+  HistoryAddress address;
   if (bucket != 0) {
     std::string past;
+    std::string input;
+    std::string_view payload_rest;
     std::string_view identifiers = lease->identifiers;
     std::unique_ptr<std::string> released;
     if (record != nullptr) {
@@ -124,12 +128,20 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
       record->set_state(static_cast<uint32_t>(State::kCompleted));
       record->set_end_time(context_.now.wall);
       record->set_forget_time(EndOfBucket(bucket));
+      if (record->input().size() > context_.options.history_value_bytes) {
+        input.swap(*record->mutable_input());
+        SpecPreview preview = CutPayload(input);
+        record->set_input(std::move(preview.spec));
+        payload_rest = preview.rest;
+      }
       past = record->SerializeAsString();
     }
-    context_.history[bucket].Add(
+    address = context_.history.Add(
+        bucket,
         {lease->task, lease->queue, lease->type, lease->priority, lease->token, worker, lease->create_time,
          lease->start_time, context_.now.wall, content_type, result, past, identifiers},
-        context_.now.wall);
+        payload_rest);
+    if (!input.empty()) record->set_input(std::move(input));
   }
   Finish(lease->task, queue,
          {.state = State::kCompleted,
@@ -139,7 +151,7 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
           .lease = lease,
           .result = result,
           .content_type = content_type,
-          .bucket = bucket,
+          .history = bucket != 0 ? &address : nullptr,
           .record = record});
 }
 

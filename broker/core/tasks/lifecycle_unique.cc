@@ -26,7 +26,7 @@ std::optional<KeyScope> Lifecycle::ScopeOf(TaskId task) {
   };
   const auto stored = Load(task);
   if (absl::IsNotFound(stored.status())) {
-    FinishedUnder(task, nullptr, [&](const FinishedTask& finished) { read(finished.type, IdentifiersOf(finished)); });
+    FinishedUnder(task, [&](const FinishedTask& finished, uint32_t) { read(finished.type, IdentifiersOf(finished)); });
   } else if (!stored.ok()) {
     context_.Unreadable(stored.status(), "task " + task.ToString());
   } else if (stored->has_spec()) {

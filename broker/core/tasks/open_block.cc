@@ -7,12 +7,13 @@
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/state/state_codec.h"
 #include "broker/core/usage/sizes.h"
+#include "broker/storage/block_outline.h"
 #include "broker/storage/identifiers.h"
 
 namespace penstock::broker {
 
 TaskId OpenBlock::Add(const NewTask& task, const Place& place) {
-  if (builder_.full() || builder_.bytes() >= context_.options.block_bytes) Close();
+  if (builder_.full() || builder_.bytes() + task.spec.size() > context_.options.block_bytes) Close();
   const uint32_t entry = EntryFor(place, task.priority);
   Time run_time = 0;
   uint32_t slot = 0;
@@ -74,12 +75,16 @@ void OpenBlock::Close() {
   std::shared_ptr<const TaskBlock> block = builder_.Finish(id, now);
   const std::string key = context_.keys.Block(id);
   context_.commit.Put(Family::kBlocks, key, SealValue(key, block->body()));
+  if (const std::string outline = EncodeOutline(*block); !outline.empty()) {
+    context_.PutBody(Family::kIndex, context_.keys.Outline(id), outline);
+  }
+  context_.summaries.Add(*block);
   context_.blocks.Insert(block);
   for (uint32_t i = 0; i < entries_.size(); ++i) {
     const auto& [lane, kind, fresh] = entries_[i];
     lane->queue->entering = 0;
     if (fresh == 0) continue;
-    const FreshRun run{id, now, static_cast<uint16_t>(i), 0, lane->key.fifo ? kind : 0};
+    const FreshRun run{id, now, static_cast<uint16_t>(i), 0, lane->key.fifo ? kind : 0, static_cast<uint16_t>(fresh)};
     context_.state.AppendRun(lane, run, fresh);
     context_.state.Count(lane->queue, Counter::kAvailable, fresh);
     if (lane->runs.ShouldSpill()) {

@@ -19,7 +19,7 @@ class OpenBlock {
   OpenBlock(CoreContext& context, Timers& timers, Lifecycle& lifecycle)
       : context_(context), timers_(timers), lifecycle_(lifecycle) {}
 
-  // Closes the block before if it is full.
+  // Closes the block first if the task does not fit.
   TaskId Add(const NewTask& task, const Place& place);
   // Stores the block, if there is one, and gives its tasks to their lanes. Called before anything else looks at lanes.
   void Close();

@@ -54,7 +54,10 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   lookup::AddEntries(context_, lookup::EntriesOf(context_.keys, stored.id, to->id, task.spec, &record), task.type,
                      task.group);
   if (to != from || change.unique_key != stored.extras().unique_key) record.clear_predecessor_id();
-  if (to != from) streams_->QueueChanged(stored.id);
+  if (to != from) {
+    streams_->QueueChanged(stored.id);
+    context_.summaries.NoteMove(stored.id, to->id);
+  }
   if (task.has_files || stored.extras().has_files) files_->ReplaceInputs(stored.id, task.spec);
   if (stored.parked()) record.set_run_time(now);
   record.clear_parked_until();

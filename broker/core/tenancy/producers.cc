@@ -97,8 +97,7 @@ void RestoreProducers(CoreContext& context) {
 
 void RetireProducers(CoreContext& context, const BlockState& block) {
   // A wait that ends with the task reads the record once more, even if nothing of the task is retained.
-  uint32_t bucket = BucketOf(context.now.wall + kMinute);
-  for (const HistoryAddress& address : block.finishes.ToVector()) bucket = std::max(bucket, address.bucket);
+  const uint32_t bucket = std::max(BucketOf(context.now.wall + kMinute), block.finishes.LastBucket());
   context.forgotten[bucket].push_back(context.keys.Producers(block.id));
 }
 

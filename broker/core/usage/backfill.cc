@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -107,22 +108,27 @@ absl::Status Backfill::CountRecords(Coverage* coverage) {
 
 absl::Status Backfill::CountHistory(Coverage* coverage) {
   std::vector<std::pair<std::string, std::string>> found;
-  std::pair<uint64_t, uint64_t> next(Coverage::kEnd, 0);
+  Coverage::HistoryPosition next{.bucket = Coverage::kEnd};
+  std::optional<Coverage::HistoryPosition> current;
   const auto collect = [&](std::string_view key, std::string_view value) {
-    const HistoryAddress address = ParseHistoryKey(key);
-    // Newer records end their bucket. They are skipped, or the scan might never catch up with them.
-    const bool is_newer = address.sequence >= coverage->start_sequence;
-    if (is_newer || !has_budget()) {
-      next = {address.bucket + (is_newer ? 1 : 0), is_newer ? 0 : address.sequence};
-      spent_ += kLookupCost;
-      return false;
+    const std::optional<HistoryAddress> address = Keys::AddressOfHistory(key);
+    // Newer records end their queue's part of the bucket. They are skipped, or the scan might never catch up with them.
+    // Detached values follow the shared records, and count with their entries.
+    if (!address || address->sequence >= coverage->start_sequence) {
+      next = {Keys::BucketOfHistory(key), address ? address->queue.value() + 1 : 1, 0};
+    } else if (const auto position = Coverage::PositionOf(*address);
+               std::exchange(current, position) != position && !has_budget()) {
+      next = position;
+    } else {
+      spent_ += kScannedKeyCost + value.size();
+      found.emplace_back(key, value);
+      return true;
     }
-    spent_ += kScannedKeyCost + value.size();
-    found.emplace_back(key, value);
-    return true;
+    spent_ += kLookupCost;
+    return false;
   };
-  const auto [bucket, sequence] = coverage->next_history;
-  const std::string begin = context_.keys.History(static_cast<uint32_t>(bucket), sequence);
+  const auto [bucket, queue, sequence] = coverage->next_history;
+  const std::string begin = context_.keys.History({static_cast<uint32_t>(bucket), sequence, QueueId(queue)});
   RETURN_IF_ERROR(context_.commit.Scan(Family::kHistory, begin, "", collect));
   for (const auto& [key, value] : found) CountStoredHistory(context_, key, value, 1);
   coverage->next_history = next;

@@ -13,7 +13,7 @@ class Backfill {
  public:
   explicit Backfill(CoreContext& context) : context_(context) {}
 
-  // Reads about one block's worth of data. Returns false if more remains. REQUIRES: the ledger is flushed.
+  // Reads about 16 blocks' worth of data. Returns false if more remains. REQUIRES: the ledger is flushed.
   bool Tick() { return context_.state.coverage().complete() || failed_ || Advance(); }
 
  private:
@@ -23,7 +23,7 @@ class Backfill {
   absl::Status CountRecords(Coverage* coverage);
   absl::Status CountHistory(Coverage* coverage);
   absl::Status CountSlots(const TaskBlock& block, const BlockState* state);
-  bool has_budget() const { return spent_ < context_.options.block_bytes; }
+  bool has_budget() const { return spent_ < 16 * context_.options.block_bytes; }
 
   CoreContext& context_;
   size_t spent_ = 0;

@@ -54,8 +54,10 @@ absl::StatusOr<BucketBytes> DecodeBucketBytes(std::string_view key, std::string_
 }
 
 void CountNewHistory(CoreContext& context) {
-  for (const auto& [bucket, history] : context.history) {
-    for (const auto& [queue, bytes] : history.stored_bytes()) AddToBucket(context, bucket, queue, bytes);
+  for (const OpenHistory::Record& record : context.history.records()) {
+    for (const auto& [queue, bytes] : record.builder.stored_bytes()) {
+      AddToBucket(context, record.address.bucket, queue, bytes);
+    }
   }
 }
 
@@ -68,7 +70,7 @@ void CountStoredHistory(CoreContext& context, std::string_view key, std::string_
   const auto body = OpenValue(key, value);
   const absl::Status status = body.ok() ? VisitHistory(*body, add) : body.status();
   if (!status.ok()) return context.Unreadable(status, "the size of a history record");
-  for (const auto& [queue, bytes] : by_queue) AddToBucket(context, ParseHistoryKey(key).bucket, queue, sign * bytes);
+  for (const auto& [queue, bytes] : by_queue) AddToBucket(context, Keys::BucketOfHistory(key), queue, sign * bytes);
 }
 
 bool ExpireBuckets(CoreContext& context, uint32_t last) {

@@ -56,9 +56,10 @@ void Ledger::BeforeWrite(Family family, std::string_view key, std::optional<std:
 }
 
 void Ledger::BeforeHistoryWrite(std::string_view key, std::optional<std::string_view> value) {
-  const HistoryAddress address = ParseHistoryKey(key);
-  if (address.sequence == context_.sequence) return;  // CountNewHistory has counted it without decoding it
-  if (!context_.state.coverage().HasHistory(address.bucket, address.sequence)) return;
+  const std::optional<HistoryAddress> address = Keys::AddressOfHistory(key);
+  if (!address) return;                                // a detached value counts with its entry
+  if (address->sequence == context_.sequence) return;  // CountNewHistory has counted it without decoding it
+  if (!context_.state.coverage().HasHistory(*address)) return;
   if (const auto previous = Read(Family::kHistory, key)) CountStoredHistory(context_, key, *previous, -1);
   if (value) CountStoredHistory(context_, key, *value, 1);
 }

@@ -16,9 +16,8 @@ void Recount::AddRecord(std::string_view key, std::string_view value) {
   if (context_.state.coverage().HasRecords(record.task)) group.bytes += RecordBytes(key, value);
 }
 
-void Recount::AddFinished(std::string_view history_key, const FinishedTask& task) {
-  const HistoryAddress address = ParseHistoryKey(history_key);
-  if (!context_.state.coverage().HasHistory(address.bucket, address.sequence)) return;
+void Recount::AddFinished(const HistoryAddress& address, const FinishedTask& task) {
+  if (!context_.state.coverage().HasHistory(address)) return;
   buckets_[{task.queue, address.bucket}] += StoredBytes(task);
 }
 

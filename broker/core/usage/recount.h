@@ -18,7 +18,7 @@ class Recount {
   explicit Recount(CoreContext& context) : context_(context) {}
 
   void AddRecord(std::string_view key, std::string_view value);
-  void AddFinished(std::string_view history_key, const FinishedTask& task);
+  void AddFinished(const HistoryAddress& address, const FinishedTask& task);
   void AddFile(QueueId queue, int64_t bytes) { queues_[queue] += bytes; }
   // REQUIRES: all records have been added.
   void AddBlock(const TaskBlock& block);

@@ -37,11 +37,6 @@ inline RecordKey ParseRecordKey(std::string_view key) {
   return {TaskId(decoder.Big64()), decoder.Byte()};
 }
 
-inline HistoryAddress ParseHistoryKey(std::string_view key) {
-  Decoder decoder(key.substr(1));
-  return {decoder.Big32(), decoder.Big64()};
-}
-
 }  // namespace penstock::broker::usage
 
 #endif  // PENSTOCK_BROKER_CORE_USAGE_SIZES_H_

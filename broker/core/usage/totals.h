@@ -4,10 +4,11 @@
 // The part of the accounting that deltas and checkpoints store. See README.md.
 
 #include <algorithm>
+#include <compare>
 #include <cstdint>
-#include <utility>
 
 #include "broker/model/types.h"
+#include "broker/storage/history_addresses.h"
 
 namespace penstock::broker::usage {
 
@@ -26,18 +27,30 @@ struct QueueTotals {
 struct Coverage {
   static constexpr uint64_t kEnd = UINT64_MAX;
 
+  // Sorts like the keys of the history. The parts of a commit are counted together.
+  struct HistoryPosition {
+    uint64_t bucket = 0;
+    uint32_t queue = 0;
+    uint64_t sequence = 0;
+
+    friend auto operator<=>(const HistoryPosition&, const HistoryPosition&) = default;
+  };
+  static HistoryPosition PositionOf(const HistoryAddress& address) {
+    return {address.bucket, address.queue.value(), address.sequence};
+  }
+
   uint64_t start_block = kEnd;
   uint64_t start_sequence = kEnd;
   uint64_t next_block = 0;
   uint64_t next_task = 0;
-  std::pair<uint64_t, uint64_t> next_history = {0, 0};  // bucket and sequence
+  HistoryPosition next_history = {0, 0, 0};
 
   bool started() const { return start_block != kEnd; }
-  bool complete() const { return next_history.first == kEnd; }
+  bool complete() const { return next_history.bucket == kEnd; }
   bool HasSlot(TaskId task) const { return task.block() < next_block || task.block() >= start_block; }
   bool HasRecords(TaskId task) const { return task.value() < next_task || task.block() >= start_block; }
-  bool HasHistory(uint64_t bucket, uint64_t sequence) const {
-    return std::pair(bucket, sequence) < next_history || sequence >= start_sequence;
+  bool HasHistory(const HistoryAddress& address) const {
+    return PositionOf(address) < next_history || address.sequence >= start_sequence;
   }
 };
 

@@ -19,7 +19,8 @@ namespace penstock::broker {
 // 4: attempts within a TaskRecord, TaskRecords within the history, addresses of the history as differences.
 // 5: isolation bits in the type ids of lanes, leases, TaskRecords and history (broker/model/isolation.h).
 // 6: steps and signals of large journals under their own keys, and the order in which steps ended.
-// 7: unique keys by type and group, only the queue settings that were chosen, and the family of task files.
+// 7: unique keys by type and group, only the queue settings that were chosen, the family of task files, history
+//    records by queue with detached values, block summaries and outlines, and task counts in lane runs.
 inline constexpr uint64_t kDataFormat = 7;
 inline constexpr uint64_t kOldestReadableFormat = 3;
 // The oldest format whose brokers may lead after this one during a rolling upgrade. Older brokers still follow.

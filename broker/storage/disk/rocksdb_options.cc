@@ -125,6 +125,8 @@ rocksdb::BlockBasedTableOptions BaseTable(const std::shared_ptr<rocksdb::Cache>&
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = cache;
   table.block_size = block_bytes;
+  // A value that does not fit starts the next block, so that the small ones before it can be read without it.
+  table.block_size_deviation = 99;
   table.checksum = rocksdb::kXXH3;
   table.format_version = 5;
   // In the cache, so that they count against its size.
@@ -189,9 +191,10 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   meta.max_compaction_bytes = 3 * meta.target_file_size_base;
   add(meta, BaseTable(cache, 4 << 10));
 
-  // kBlocks: values up to a MiB under growing keys, so that written-out files never overlap; read by exact key, most
-  // deleted again soon. Patient with level 0: a block that is finished before its file is compacted is never written a
-  // second time. Compressed at once, as the last level is: files of a growing backlog are moved there as they are.
+  // kBlocks: values up to 64 KiB, or single larger tasks, under growing keys, so that written-out files never overlap;
+  // read by exact key, most deleted again soon. Patient with level 0: a block that is finished before its file is
+  // compacted is never written a second time. Compressed at once, as the last level is: files of a growing backlog are
+  // moved there as they are.
   rocksdb::ColumnFamilyOptions blocks = BaseFamily(large);
   blocks.compression = blocks.bottommost_compression;
   blocks.level0_file_num_compaction_trigger = 6;
@@ -254,7 +257,7 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   // kHistory: written once, read seldom, deleted in ranges when its retention ends: as small on disk as is cheap.
   rocksdb::ColumnFamilyOptions history = BaseFamily(small);
   history.compression = rocksdb::kLZ4Compression;
-  rocksdb::BlockBasedTableOptions history_table = BaseTable(cache, 32 << 10);
+  rocksdb::BlockBasedTableOptions history_table = BaseTable(cache, 16 << 10);
   history_table.filter_policy = bloom;
   add(history, history_table);
 

@@ -111,7 +111,8 @@ class RocksDbStore final : public DbReader<Store> {
   std::shared_ptr<Scratch> MakeScratch() const override {
     auto scratch = ScratchFile::Open(path_, scratch_spares_);
     MutexLock lock(mu_);
-    scratch_ = scratch;
+    std::erase_if(scratches_, [](const auto& earlier) { return earlier.expired(); });
+    scratches_.push_back(scratch);
     return scratch;
   }
   void Uncache(Family family, std::string_view begin, std::string_view end) const override;
@@ -147,7 +148,7 @@ class RocksDbStore final : public DbReader<Store> {
   mutable Mutex mu_;
   mutable CondVar snapshot_released_;
   mutable int snapshots_ ABSL_GUARDED_BY(mu_) = 0;
-  mutable std::weak_ptr<ScratchFile> scratch_ ABSL_GUARDED_BY(mu_);
+  mutable std::vector<std::weak_ptr<ScratchFile>> scratches_ ABSL_GUARDED_BY(mu_);
 };
 
 // The kernel forgets the files of the range as far as the reader has come through them.
@@ -298,7 +299,9 @@ Store::Health RocksDbStore::GetHealth() const {
   }
   {
     MutexLock lock(mu_);
-    if (const auto scratch = scratch_.lock()) scratch->LeaveRoom();
+    for (const auto& known : scratches_) {
+      if (const auto scratch = known.lock()) scratch->LeaveRoom();
+    }
   }
   // Memtables are charged to the cache.
   health.memory_bytes = cache_->GetUsage() + sum(rocksdb::DB::Properties::kEstimateTableReadersMem);

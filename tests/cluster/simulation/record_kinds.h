@@ -74,6 +74,8 @@ inline constexpr auto kRecordKinds = std::to_array<RecordKind>({
     {"expiry list", Family::kIndex, 'X'},
     {"segment", Family::kIndex, 'S'},
     {"bucket bytes", Family::kIndex, 'Y'},
+    {"block summary", Family::kIndex, 'b', Writer::kMixed},
+    {"outline", Family::kIndex, 'o', Writer::kMixed},
     {"history", Family::kHistory, 0},
 });
 

@@ -50,6 +50,7 @@ absl::StatusOr<std::set<TaskId>> AllTasks(const StoreReader& store) {
     return true;
   }));
   RETURN_IF_ERROR(store.Scan(Family::kHistory, "", "", [&](std::string_view key, std::string_view value) {
+    if (!Keys::AddressOfHistory(key)) return true;
     const auto body = OpenValue(key, value);
     failed = body.status();
     if (!body.ok()) return false;

@@ -58,7 +58,7 @@ void History(std::string_view body) {
 void Addresses(std::string_view body) {
   const auto addresses = DecodeAddresses(body);
   if (!addresses.ok()) return FUZZ_CHECK(IsRefusal(addresses.status()));
-  FUZZ_CHECK(DecodeAddresses(AddressList(*addresses).body()).ok());
+  FUZZ_CHECK(DecodeAddresses(AddressList::Decode(body)->body()).value() == *addresses);
 }
 
 void Runs(std::string_view body, bool fifo) {

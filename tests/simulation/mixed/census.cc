@@ -9,6 +9,7 @@
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/storage/applied.h"
+#include "broker/storage/history_reader.h"
 #include "broker/storage/identifiers.h"
 
 namespace penstock::broker::mixed {
@@ -75,6 +76,7 @@ class CensusReader {
   }
 
   absl::Status AddHistory(std::string_view key, std::string_view value) {
+    if (!Keys::AddressOfHistory(key)) return absl::OkStatus();
     ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
     absl::Status status;
     RETURN_IF_ERROR(VisitHistory(body, [&](const FinishedTask& finished) {
@@ -83,7 +85,9 @@ class CensusReader {
       }
       CensusTask& task = census_.tasks[finished.task];
       task.state = State::kCompleted;
-      task.result = finished.result;
+      const auto result = ReadResult(store_, core_.keys, finished, Keys::BucketOfHistory(key));
+      task.result = result.value_or("");
+      status.Update(result.status());
       if (const QueueState* queue = core_.state.FindQueue(finished.queue)) task.queue = queue->name;
       status.Update(ParseRecord(IdentifiersOf(finished), &task.identifiers));
       status.Update(ParseRecord(finished.record, &task.record));

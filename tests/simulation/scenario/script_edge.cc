@@ -64,9 +64,8 @@ void ScriptEdge::Do(BulkEffects effects) {
       Told([&](const Now& now, BulkEffects* more) { heard(now, std::move(reply), more); });
     });
   }
-  for (const BulkRerun& rerun : effects.reruns) {
-    Rerun(rerun.task, rerun.request, [heard = rerun.heard](const auto& made) { heard(made.status()); });
-  }
+  static const ApiLimits limits;
+  for (const BulkRerun& rerun : effects.reruns) RerunTasks(shared_from_this(), limits, rerun.page, rerun.heard);
   for (BulkLook& look : effects.looks) {
     TaskWalk::Start(shared_from_this(), std::move(look.filter), look.from, look.page_size,
                     [heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) { heard(std::move(page)); });

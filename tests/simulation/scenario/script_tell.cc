@@ -7,6 +7,7 @@
 #include "broker/model/labels.h"
 #include "broker/storage/envelope.h"
 #include "broker/storage/history.h"
+#include "broker/storage/history_reader.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
 #include "broker/storage/task_block.h"
@@ -310,28 +311,13 @@ void Script::VisitFinished(const TaskSnapshot& snapshot, absl::FunctionRef<void(
   const Keys keys(options_.partition);
   const MemoryStore& store = driver().store();
   const TaskId task = snapshot.task;
-  std::vector<HistoryAddress> finishes = snapshot.finishes;
-  if (snapshot.place != TaskSnapshot::Place::kFinished) {
-    const std::string key = keys.Finishes(BlockId(task.block()));
-    auto value = store.Get(Family::kIndex, key);
-    if (value.ok()) {
-      auto decoded = DecodeAddresses(*OpenValue(key, *value));
-      if (decoded.ok()) finishes = *decoded;
-    }
-  }
-  for (const HistoryAddress& address : finishes) {
-    const std::string key = keys.History(address.bucket, address.sequence);
-    auto value = store.Get(Family::kHistory, key);
-    if (!value.ok()) continue;
-    bool found = false;
-    (void)VisitHistory(*OpenValue(key, *value), [&](const FinishedTask& finished) {
-      if (finished.task != task) return true;
-      found = true;
-      visit(finished);
-      return false;
-    });
-    if (found) return;
-  }
+  const std::vector<HistoryAddress> finishes =
+      snapshot.place == TaskSnapshot::Place::kFinished ? snapshot.finishes : ReadAddresses(store, keys, task).value();
+  const auto tell = [&](const FinishedTask& finished, uint32_t) {
+    visit(finished);
+    return absl::OkStatus();
+  };
+  FindFinished(store, keys, finishes, task, tell).value();
 }
 
 std::string Script::TellQueue(const QueueView& queue) {
@@ -408,8 +394,8 @@ std::string Script::TellLanes(const LanesReply& lanes) {
                        lane.has_timed ? " timed" : "");
     for (const LaneRun& run : lane.runs) {
       out += fmt::format(" {}", run.block.value() & ((1 << 12) - 1));
-      if (run.compacted) out += "c";
-      if (!run.slots.empty()) out += fmt::format("[{}]", fmt::join(run.slots, " "));
+      if (run.position != 0) out += fmt::format("+{}", run.position);
+      if (!run.gone.empty()) out += fmt::format("[gone={:b}]", run.gone.front());
     }
     out += "\n";
   }
@@ -447,8 +433,8 @@ std::string Script::TellStore() {
     static const std::map<char, std::string> kKinds = {{'T', "timers"},   {'E', "expiry"},    {'U', "unique"},
                                                        {'Q', "requests"}, {'D', "done"},      {'R', "retention"},
                                                        {'F', "finishes"}, {'X', "forgotten"}, {'S', "segments"}};
-    // The audit checks the derived keys: the key index and the byte counts.
-    return key[1] == 'I' || key[1] == 'Y' ? "" : kKinds.at(key[1]);
+    // The audit checks the derived keys: the key index, the byte counts, summaries and outlines.
+    return std::string_view("IYbo").contains(key[1]) ? "" : kKinds.at(key[1]);
   });
   count(Family::kHistory, [](std::string_view) { return std::string("history"); });
   count(Family::kMeta, [](std::string_view key) -> std::string {

@@ -117,17 +117,16 @@ TEST_F(BulkCoreTest, ReadersThatAreBusyAreAskedAgainAndTheEngineIsNot) {
 
 TEST_F(BulkCoreTest, ARerunThatWaitsForRoomStoresItsProgress) {
   job_.mutable_spec()->set_action(v1::BULK_ACTION_RERUN);
-  Enter({11, 12});
-  Answer(Step(), 2).checks.at(0).heard(std::vector<CheckedTask>(2, {BulkFate::kToChange}));
+  Enter({11, 12, 13});
+  Answer(Step(), 3).checks.at(0).heard(std::vector<CheckedTask>(3, {BulkFate::kToChange}));
   Answer(Step(), 1);
   const BulkEffects effects = Step();
-  effects.reruns.at(0).heard(absl::OkStatus());
-  effects.reruns.at(1).heard(absl::ResourceExhaustedError("the queue is full"));
+  effects.reruns.at(0).heard({absl::OkStatus(), absl::ResourceExhaustedError("the queue is full")});
   EXPECT_TRUE(Step().empty()) << "it pauses";
   Pass(absl::Minutes(2));
   records::BulkJobRecord record;
   ASSERT_TRUE(record.ParseFromString(std::get<PutRecordsCommand>(Step().posts.at(0).command).records[0].body));
-  EXPECT_THAT(record.pending_task_ids(), ElementsAre(12));
+  EXPECT_THAT(record.pending_task_ids(), ElementsAre(12, 13));
 }
 
 TEST_F(BulkCoreTest, StoppingParksWhatWasNotLookedAtYet) {

@@ -404,14 +404,14 @@ TEST(BulkRerunTest, GoesOnWhenTheDiskIsAboveItsWatermarkAgain) {
   BulkEffects first;
   core.Step(now, &first);
   ASSERT_EQ(first.reruns.size(), 1);
-  first.reruns.front().heard(LimitReached("disk.watermark", "free some space", absl::Seconds(30)));
+  first.reruns.front().heard({LimitReached("disk.watermark", "free some space", absl::Seconds(30))});
 
   BulkEffects second;
   now.elapsed += core.Step(now, &second);
   EXPECT_TRUE(second.empty()) << "it pauses first";
   core.Step(now, &second);
   ASSERT_EQ(second.reruns.size(), 1);
-  second.reruns.front().heard(absl::OkStatus());
+  second.reruns.front().heard({absl::OkStatus()});
   EXPECT_EQ(job->view.changed(), 1);
 }
 

@@ -170,9 +170,8 @@ class WaitingTasks {
     lane.priority = 5;
     LaneRun run;
     run.block = kBlock;
-    for (size_t slot = 0; slot < count_; ++slot) {
-      if (!ended_.contains(slot)) run.slots.push_back(static_cast<uint16_t>(slot));
-    }
+    run.gone.resize(count_ / 64 + 1);
+    for (const size_t slot : ended_) run.gone[slot / 64] |= uint64_t{1} << slot % 64;
     lane.runs.push_back(std::move(run));
     return reply;
   }

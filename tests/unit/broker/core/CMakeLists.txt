@@ -6,7 +6,7 @@ penstock_test(core_test
   LABELS quick)
 
 penstock_test(core_parts_test
-  SOURCES block_cache_test.cc checkpoint_test.cc commit_builder_test.cc history_test.cc keys_test.cc lane_head_test.cc long_lane_test.cc min_set_test.cc backoff_test.cc
+  SOURCES block_cache_test.cc block_summary_test.cc checkpoint_test.cc commit_builder_test.cc history_test.cc keys_test.cc lane_head_test.cc long_lane_test.cc min_set_test.cc backoff_test.cc
           heap_test.cc id_map_test.cc janitor_test.cc state_codec_test.cc task_block_test.cc timers_test.cc young_keys_test.cc
   DEPENDS penstock_test_core
   LABELS quick)

@@ -211,14 +211,44 @@ TEST_F(ShelvesTest, ABlockIsReadFourTimesHoweverManyLanesNeedIt) {
   EXPECT_EQ((*one)->spec(321), SpecOf(7, 321));
 }
 
-// As tasks with a delay are read.
-TEST_F(ShelvesTest, ABlockThatIsNeededSlotBySlotIsShelvedToo) {
-  for (uint32_t slot = 0; slot < 10 * kLanes; slot += 7) {
-    for (uint64_t id = 1; id <= kBlocks; ++id) {
-      ASSERT_EQ((*cache_.LoadSlot(BlockId(id), slot))->spec(slot), SpecOf(id, slot));
+class SlotCopiesTest : public ShelvesTest {
+ protected:
+  // As tasks with scattered due times are read.
+  void ReadAcrossBlocks() {
+    for (uint32_t slot = 0; slot < 10 * kLanes; slot += 7) {
+      for (uint64_t id = 1; id <= kBlocks; ++id) {
+        ASSERT_EQ((*cache_.LoadSlot(BlockId(id), slot))->spec(slot), SpecOf(id, slot));
+      }
     }
   }
-  EXPECT_LE(store_.reads(Family::kBlocks), 4 * kBlocks);
+};
+
+TEST_F(SlotCopiesTest, ABlockIsReadTwiceAndThenBySlot) {
+  ReadAcrossBlocks();
+  EXPECT_EQ(store_.reads(Family::kBlocks), 2 * kBlocks);
+  const uint64_t before = store_.scratch().read_bytes;
+  EXPECT_EQ((*cache_.LoadSlot(BlockId(3), 1))->lane_of(1).lane, LaneId(2));
+  EXPECT_LT(store_.scratch().read_bytes - before, 64U);
+}
+
+TEST_F(SlotCopiesTest, ALostOrFullScratchFileOnlyCostsReads) {
+  ReadAcrossBlocks();
+  store_.LoseScratch();
+  ReadAcrossBlocks();
+  store_.LoseScratch();
+  store_.scratch().room = 0;
+  ReadAcrossBlocks();
+}
+
+TEST_F(SlotCopiesTest, ACopyEndsWithItsBlockOrItsCompaction) {
+  ReadAcrossBlocks();
+  cache_.Remove(BlockId(1));
+  EXPECT_TRUE(absl::IsNotFound(cache_.LoadSlot(BlockId(1), 7).status()));
+  const auto block = *cache_.Load(BlockId(2), false);
+  cache_.Erase(BlockId(2));
+  cache_.Insert(*TaskBlock::Parse(block->Compact([](uint32_t slot) { return slot == 7; })));
+  cache_.Insert(Make(99));  // evicts it
+  EXPECT_TRUE((*cache_.LoadSlot(BlockId(2), 7))->dropped(7));
 }
 
 TEST_F(ShelvesTest, ABlockThatIsDoneIsGoneFromItsShelf) {

@@ -51,7 +51,7 @@ TEST(JanitorTest, ForgetsAMinutesListsWithoutWalkingOverThoseThatItHasDeleted) {
 
 // Blocks that it reads in vain push those out of memory that lanes need.
 TEST(JanitorTest, ReadsNoBlockAgainThatIsTooYoungOrCompacted) {
-  constexpr uint64_t kHalfDead = 5;
+  constexpr uint64_t kHalfDead = 500;
   MemoryStore store;
   CoreOptions options;
   options.block_cache_bytes = 1;

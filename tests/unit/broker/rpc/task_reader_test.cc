@@ -164,10 +164,12 @@ class TaskReaderTest : public EdgeFixture {
     finished.queue = QueueId(99);
     history.Add(finished, now_);
     address_ = {BucketOf(now_ + kDay), 11};
-    const std::string key = keys_.History(address_.bucket, address_.sequence);
+    const std::string key = keys_.History(address_);
     batch->Put(Family::kHistory, key, SealValue(key, history.Finish(now_)));
     const std::string finishes = keys_.Finishes(BlockId(8));
-    batch->Put(Family::kIndex, finishes, SealValue(finishes, AddressList({address_}).body()));
+    AddressList addresses;
+    addresses.Add(address_, 0);
+    batch->Put(Family::kIndex, finishes, SealValue(finishes, addresses.body()));
   }
 
   TaskSnapshot SnapshotOf(TaskId task) {

@@ -1,0 +1,80 @@
+#!/usr/bin/python3
+"""Using a waiting task does not read its neighbors."""
+
+import base64
+
+from growth_case import KB, MB, GrowthCase
+from harness.messages import REJECTED, Json, lease_of
+from harness.tiers import main
+
+
+class Backlog(GrowthCase):
+    def test_retries_in_a_random_order_read_about_their_own_size(self) -> None:
+        count, size = 10_000, 6 * KB  # twice the block cache
+        payloads = [self.noise(size) for _ in range(count)]
+        tasks = dict(zip(self.fill({"payload": payload} for payload in payloads), payloads, strict=True))
+        leases: list[Json] = []
+        while len(leases) < count:
+            leases += map(lease_of, self.call("Lease", queues=["q"], maxTasks=500, duration="3600s")["deliveries"])
+        self.random.shuffle(leases)
+        self.empty_caches()
+        with self.at_most("rchar", 6 * count * size):
+            for first in range(0, count, 200):
+                failed = {"failed": {"error": {"message": "down"}, "retryAfter": "0s"}}
+                outcomes = [lease | failed for lease in leases[first : first + 200]]
+                self.assertEqual(self.call("Finish", queue="q", outcomes=outcomes), {})
+            delivered = self.work(count, lambda _: {"completed": {}})
+        self.assertEqual({task["taskId"]: task["spec"]["payload"] for task in delivered}, tasks)
+
+    def test_a_list_reads_no_payloads_of_other_queues(self) -> None:
+        mail = []
+        for _ in range(3):
+            mail += self.fill({"queue": "mail", "payload": self.noise(100)} for _ in range(5))
+            self.fill(({"queue": "documents", "payload": self.noise(100 * KB)} for _ in range(200)), batch=20)
+        self.empty_caches()
+        with self.at_most("rchar", 6 * MB):  # the restart loses the summary of the last 4 MiB
+            found = self.listed("SearchTasks", queue="mail")
+        self.assertEqual([task["taskId"] for task in found], mail[::-1])
+
+    def test_a_list_reads_only_previews_of_large_payloads(self) -> None:
+        texts = [f"{number} é" + self.noise(600 * KB) for number in range(60)]
+        tasks = self.fill(({"payloadText": text, "contentType": "text/plain"} for text in texts), batch=3)
+        self.empty_caches()
+        with self.at_most("rchar", MB):
+            self.assertEqual([task["taskId"] for task in self.listed("ListTasks", queue="q")], tasks)
+        with self.at_most("rchar", 8 * MB):
+            found = self.listed("SearchTasks")[::-1]
+        self.assertEqual([int(task["payloadSize"]) for task in found], [len(text.encode()) for text in texts])
+        for task, text in zip(found, texts, strict=True):
+            self.assertEqual(base64.b64decode(task["payloadPreview"]), text.encode()[:200])
+        end = self.listed("SearchTasks", text=texts[7][-40:], searchPayloads=True)
+        self.assertEqual([task["taskId"] for task in end], [tasks[7]])
+        self.work(30, lambda _: {"completed": {}}, batch=2)  # --verify reports outlines that remain
+
+    def test_a_search_finds_old_tasks_in_the_queue_to_which_they_moved(self) -> None:
+        self.configure("failed")
+        self.configure("q", deadLetterQueue="failed", retryPolicy={"maxAttempts": 1})
+        dead, updated = self.fill([{}, {"delay": "3600s"}])
+        self.fill(({"queue": "other", "payload": self.noise(500 * KB)} for _ in range(20)), batch=4)
+        self.work(1, lambda _: {"failed": {"error": REJECTED["failed"]["error"]}})
+        self.call("UpdateTask", taskId=updated, spec={"queue": "later"}, updateMask="queue")
+        self.crash()
+        self.assertEqual([task["taskId"] for task in self.listed("SearchTasks", queue="failed")], [dead])
+        self.assertEqual([task["taskId"] for task in self.listed("SearchTasks", queue="later")], [updated])
+        self.assertEqual(self.listed("SearchTasks", queue="q"), [])
+
+    def test_explain_counts_the_tasks_ahead_without_reading_them(self) -> None:
+        tasks = self.fill(({"payload": self.noise(10 * KB)} for _ in range(2_000)), batch=100)
+        self.empty_caches()
+        with self.at_most("rchar", MB):
+            ahead = self.call("ExplainTask", taskId=tasks[1_234])["position"]
+        self.assertEqual(ahead, {"expected": "1234", "low": "1234", "high": "1234"})
+        for task in tasks[500:520]:
+            self.call("CancelTask", taskId=task)
+        with self.at_most("rchar", MB):
+            ahead = self.call("ExplainTask", taskId=tasks[1_234])["position"]
+        self.assertEqual((ahead["low"], ahead["high"]), ("1214", "1234"))
+
+
+if __name__ == "__main__":
+    main()
