@@ -301,7 +301,7 @@ TEST(StateCodecTest, ALaneOfFormat3KeepsAllItsRuns) {
 
 TEST(StateCodecTest, RunsComeBack) {
   const std::vector<FreshRun> runs = {
-      {BlockId(1), 2, 3, 4, 0}, {BlockId(1ull << 41), kNever, 65'535, 16'383, 0}, {BlockId(0), -1, 0, 0, 0}};
+      {BlockId(1), 2, 3, 4, 0}, {BlockId(1ull << 41), kNever, 16'383, 16'383, 0, 16'384}, {BlockId(0), -1, 0, 0, 0}};
   auto decoded = DecodeRuns(EncodeRuns(runs, false), false);
   ASSERT_TRUE(decoded.ok());
   EXPECT_EQ(*decoded, runs);
