@@ -6,6 +6,6 @@ if(TARGET rabbitmq_load)
   # Serial, because it rebuilds the Python and TypeScript libraries.
   penstock_check(bench_processes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/smoke_test.py FULL_ONLY AREA bench FILTER unittest COST 60
     BUILDS programs penstock_load redis_load rabbitmq_load
-    REQUIRES python-venv node>=26 npm redis-server /usr/lib/rabbitmq/bin/rabbitmq-server
+    REQUIRES python-venv node>=26 npm go>=1.27 redis-server /usr/lib/rabbitmq/bin/rabbitmq-server
     PROPERTIES RUN_SERIAL ON)
 endif()

@@ -19,7 +19,7 @@ from systems import LANGUAGES, System, all_systems
 # No disk is faster than this, so the directory is in memory or ignores syncs.
 MIN_FSYNC_MS = 0.01
 # Node.js needs thousands of calls in each process until its JIT compiler has optimized them.
-WARMUP_TASKS = {"cpp": 200, "python": 200, "node": 3000}
+WARMUP_TASKS = {"cpp": 200, "python": 200, "node": 3000, "go": 200}
 
 
 def parse_arguments() -> tuple[argparse.Namespace, list[System]]:
@@ -73,10 +73,12 @@ def alternate(systems: list[System], options: argparse.Namespace) -> dict[str, l
             print(f"{system.name}: starting and warming up", file=sys.stderr)
             deployments.append(Deployment(stack, system, options.processes, directory / system.name))
             warmup = WARMUP_TASKS[system.language] if options.warmup is None else options.warmup
-            deployments[-1].warm_up(warmup, options.seconds)
+            with deployments[-1].turn():
+                deployments[-1].warm_up(warmup, options.seconds)
         for number in range(1, options.rounds + 1):
             for each in deployments:
-                figures = each.measure_throughput(options.seconds) | each.measure_latency(options.seconds)
+                with each.turn():
+                    figures = each.measure_throughput(options.seconds) | each.measure_latency(options.seconds)
                 print(f"{each.name}: round {number}, {figures['tasks_per_second']:,.0f} tasks/s", file=sys.stderr)
                 results[each.name].append(figures)
             deployments.reverse()

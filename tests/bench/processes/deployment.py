@@ -2,10 +2,11 @@
 
 import os
 import select
+import signal
 import subprocess
 import time
-from collections.abc import Iterable
-from contextlib import ExitStack, suppress
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from harness.waiting import LIMIT
@@ -75,6 +76,16 @@ class Deployment:
         # The first worker creates the queue.
         self._workers = start("work", [0]) + start("work", range(1, processes))
         self._producers = start("produce", range(processes))
+        self._pollers = self._workers if system.polls else []
+
+    @contextmanager
+    def turn(self) -> Iterator[None]:
+        """Suspends polling workers between turns, because they would slow down the other systems."""
+        for worker in self._pollers:
+            worker.send_signal(signal.SIGCONT)
+        yield
+        for worker in self._pollers:
+            worker.send_signal(signal.SIGSTOP)
 
     def warm_up(self, tasks_per_producer: int, seconds_per_step: float) -> None:
         remaining: float = tasks_per_producer * len(self._producers)

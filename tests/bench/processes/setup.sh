@@ -44,3 +44,8 @@ install_node() {
   mkdir -p -- "$bench/libraries/penstock-queue"
   cp -r -- "$root"/client/typescript/{package.json,dist} "$bench/libraries/penstock-queue"
 }
+
+install_go() {
+  require_tools go
+  go build -C "$root/tests/bench/processes/load/go" -o "$bench/go/" ./...
+}

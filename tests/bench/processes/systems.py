@@ -11,7 +11,7 @@ import queue_servers
 from harness.paths import BIN, BUILD, ROOT
 
 LOAD = Path(__file__).resolve().parent / "load"
-LANGUAGES = ("cpp", "python", "node")
+LANGUAGES = ("cpp", "python", "node", "go")
 PYTHON = [sys.executable, f"{LOAD}/python_load.py"]
 NODE = ["node", f"{LOAD}/node_load.cjs"]
 
@@ -21,6 +21,7 @@ class System(NamedTuple):
     language: str
     start_server: Callable[[ExitStack, Path], queue_servers.Server]
     load: list[str]  # the role and the port are appended
+    polls: bool = False  # its idle workers use much CPU time
 
 
 def penstock_systems(prefix: str, build: Path) -> list[System]:
@@ -28,6 +29,7 @@ def penstock_systems(prefix: str, build: Path) -> list[System]:
         "cpp": [f"{build}/bin/penstock_load"],
         "python": ["env", f"PYTHONPATH={build}/bench/libraries", *PYTHON, "penstock"],
         "node": ["env", f"NODE_PATH={build}/bench/libraries", *NODE, "penstock"],
+        "go": [f"{build}/bench/go/penstock_load"],
     }
     return [
         System(f"{prefix}-{language}", language, partial(queue_servers.penstock, build), loads[language])
@@ -35,10 +37,10 @@ def penstock_systems(prefix: str, build: Path) -> list[System]:
     ]
 
 
-def redis_systems(name: str, language: str, load: list[str]) -> list[System]:
+def redis_systems(name: str, language: str, load: list[str], polls: bool = False) -> list[System]:
     return [
-        System(name, language, partial(queue_servers.redis, "always"), load),
-        System(f"{name}-everysec", language, partial(queue_servers.redis, "everysec"), load),
+        System(name, language, partial(queue_servers.redis, "always"), load, polls),
+        System(f"{name}-everysec", language, partial(queue_servers.redis, "everysec"), load, polls),
     ]
 
 
@@ -51,4 +53,5 @@ def all_systems(baseline: Path | None = None) -> list[System]:
         System("rabbitmq", "cpp", queue_servers.rabbitmq, [f"{BIN}/rabbitmq_load"]),
         *redis_systems("celery", "python", [*PYTHON, "celery"]),
         *redis_systems("bullmq", "node", ["env", f"NODE_PATH={node_modules}", *NODE, "bullmq"]),
+        *redis_systems("asynq", "go", [f"{BUILD}/bench/go/asynq_load"], polls=True),
     ]

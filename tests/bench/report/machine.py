@@ -70,12 +70,14 @@ def describe() -> dict[str, str]:
     processor = _find(r"^model name\s*: (.+)", Path("/proc/cpuinfo").read_text()).replace("(R)", "")
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     bullmq = ROOT / "client/typescript/bench/node_modules/bullmq/package.json"
+    go_module = ROOT / "tests/bench/processes/load/go/go.mod"
     versions = {
         "Redis": _version("redis-server", "--version"),
         "RabbitMQ": _version("dpkg-query", "--show", "rabbitmq-server"),
         "etcd": _version("etcd", "--version"),
         "Celery": importlib.metadata.version("celery"),
         "BullMQ": json.loads(bullmq.read_text())["version"],
+        "asynq": _find(r"hibiken/asynq v(\S+)", go_module.read_text()),
         "Python": platform.python_version(),
         "Node.js": _version("node", "--version"),
         "Go": _version("go", "version"),

@@ -11,7 +11,7 @@ from sections import BACKLOG_TASKS, FIFO_KEYS, PROCESSES
 Rows = Iterator[list[str]]  # The first is the header.
 
 PART = re.compile(r"(<!-- generated: (\S+) -->\n).*?(<!-- end -->)", re.DOTALL)
-LANGUAGES = {"cpp": "C++", "python": "Python", "node": "Node.js"}
+LANGUAGES = {"cpp": "C++", "python": "Python", "node": "Node.js", "go": "Go"}
 NAMES = {
     **{f"penstock-{language}": "Penstock" for language in LANGUAGES},
     "penstock": "Penstock",
@@ -25,6 +25,7 @@ NAMES = {
             "redis-list": "Redis list",
             "celery": "Celery",
             "bullmq": "BullMQ",
+            "asynq": "asynq",
         }.items()
         for suffix, appendfsync in {"": "always", "-everysec": "everysec"}.items()
     },

@@ -7,7 +7,7 @@ from compare import WARMUP_TASKS
 from harness.paths import BIN
 
 # Producers, and as many workers. Starting and warming up 64 interpreters per system would take too long.
-PROCESSES = {"cpp": 32, "python": 8, "node": 8}
+PROCESSES = {"cpp": 32, "python": 8, "node": 8, "go": 8}
 BACKLOG_TASKS = 5_000_000
 FIFO_KEYS = 1_000_000
 
