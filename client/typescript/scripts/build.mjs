@@ -1,9 +1,10 @@
-// Builds dist/: one file in CommonJS, which `import` gets through small modules, so that a process has one copy of the
-// library however it is loaded; and the same as a module, for bundlers, which take that in all cases.
+// Builds dist/: CommonJS files, which `import` gets through small modules, so that a process has one copy of the library
+// however it is loaded; and the same as one module, for bundlers, which take that in all cases.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
+import { buildCommonJs } from './common_js.mjs';
 import { bundleSession, generate } from './generate.mjs';
 
 const root = join(import.meta.dirname, '..');
@@ -35,12 +36,6 @@ function pruneDeclarations() {
   if (generated.length > 0) throw new Error(`the public types refer to ${generated.join(', ')}`);
 }
 
-async function exportsOf(entry) {
-  const entryPoints = [join(root, `src/${entry}.ts`)];
-  const { metafile } = await build({ entryPoints, ...bundled, format: 'esm', write: false, metafile: true });
-  return Object.values(metafile.outputs)[0].exports;
-}
-
 export async function buildLibrary() {
   generate();
   await bundleSession();
@@ -49,18 +44,14 @@ export async function buildLibrary() {
   execFileSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json')], { stdio: 'inherit' });
   pruneDeclarations();
   const define = { PENSTOCK_VERSION: JSON.stringify(readVersion()) };
-  for (const [format, file] of [
-    ['cjs', 'library.js'],
-    ['esm', 'library.mjs'],
-  ]) {
-    await build({
-      entryPoints: [join(root, 'src/library.ts')],
-      outfile: join(dist, file),
-      ...bundled,
-      format,
-      define,
-    });
-  }
+  const exported = await buildCommonJs(entries, dist, { ...bundled, define });
+  await build({
+    entryPoints: [join(root, 'src/library.ts')],
+    outfile: join(dist, 'library.mjs'),
+    ...bundled,
+    format: 'esm',
+    define,
+  });
   await build({
     entryPoints: [join(root, 'src/command/bin.ts')],
     outdir: dist,
@@ -70,12 +61,8 @@ export async function buildLibrary() {
   });
   chmodSync(join(dist, 'bin.js'), 0o755);
   for (const entry of entries) {
-    const own = (await exportsOf(entry)).join(', ');
-    writeFileSync(
-      join(dist, `${entry}.js`),
-      `const { ${own} } = require('./library.js');\nmodule.exports = { ${own} };\n`,
-    );
-    writeFileSync(join(dist, `${entry}.mjs`), `export { ${own} } from './library.js';\n`);
+    const own = exported.get(entry).join(', ');
+    writeFileSync(join(dist, `${entry}.mjs`), `export { ${own} } from './${entry}.js';\n`);
     writeFileSync(join(dist, `${entry}.bundler.mjs`), `export { ${own} } from './library.mjs';\n`);
     writeFileSync(join(dist, `${entry}.d.mts`), `export * from './${entry}.js';\n`);
   }

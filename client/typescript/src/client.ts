@@ -124,6 +124,7 @@ export interface ClientOptions extends TokenOptions, SpoolOptions {
   inFlightBytes?: number;
 }
 
+const spoolOptions = ['spoolDir', 'spoolMaxBytes', 'spoolTimeout'] as const;
 const clientOptions = [
   'endpoint',
   'tls',
@@ -133,9 +134,7 @@ const clientOptions = [
   'failFast',
   'codecs',
   'inFlightBytes',
-  'spoolDir',
-  'spoolMaxBytes',
-  'spoolTimeout',
+  ...spoolOptions,
 ] as const;
 
 const fileOptions = { ...shapes.call, input: true } as const;
@@ -261,7 +260,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     this.schedules = new Schedules(links);
     this.throttles = new Throttles(links);
     this.bulk = new Bulk(links);
-    this.spool = openSpool(options, this.calls, connection);
+    if (spoolOptions.some((name) => options[name] !== undefined))
+      this.spool = openSpool(options, this.calls, connection);
   }
 
   /** Wraps every call of this client that takes a task, the first middleware outermost. */
@@ -590,19 +590,29 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const all = [...tasks];
     const ids = all.map(idOf);
     const outcomes = await this.allFinished(ids, waitTimeOf(options), options.signal);
-    const settled = await Promise.allSettled(
-      all.map(async (task, index): Promise<unknown> => {
-        const outcome = outcomes.get(ids[index]!)!;
-        const failed = outcome instanceof PenstockError || outcome.state !== 'completed';
-        // The handle may have a cached result, or a stale one for this case.
-        if (failed && task instanceof EnqueuedTask && task.cache !== undefined)
-          return task.result({ timeout: this.timeout, signal: options.signal });
-        if (outcome instanceof PenstockError) throw outcome;
-        return this.resultIn(outcome);
-      }),
-    );
+    const settled: PromiseSettledResult<unknown>[] = [];
+    const lookups: Promise<unknown>[] = [];
+    all.forEach((task, index) => {
+      const outcome = outcomes.get(ids[index]!)!;
+      const failed = outcome instanceof PenstockError || outcome.state !== 'completed';
+      // The handle may have a cached result, or a stale one for this case.
+      if (failed && task instanceof EnqueuedTask && task.cache !== undefined) {
+        const result = task.result({ timeout: this.timeout, signal: options.signal });
+        lookups.push(Promise.allSettled([result]).then(([each]) => (settled[index] = each)));
+      } else settled[index] = this.settle(outcome);
+    });
+    await Promise.all(lookups);
     options.signal?.throwIfAborted();
     return settled;
+  }
+
+  private settle(outcome: TaskMessage | PenstockError): PromiseSettledResult<unknown> {
+    if (outcome instanceof PenstockError) return { status: 'rejected', reason: outcome };
+    try {
+      return { status: 'fulfilled', value: this.resultIn(outcome) };
+    } catch (reason) {
+      return { status: 'rejected', reason };
+    }
   }
 
   /** Opens an output of the task by name, or an input with `input`. A `TaskFile` selects either. It does not wait. */

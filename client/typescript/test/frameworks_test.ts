@@ -33,24 +33,19 @@ const scenario = `async function scenario() {
 const expected = 'DEADLINE_EXCEEDED,3,1';
 
 before(async () => {
-  for (const [format, file] of [
-    ['cjs', 'library.js'],
-    ['esm', 'library.mjs'],
-  ] as const) {
-    await build({
-      entryPoints: ['src/library.ts'],
-      outfile: join(directory, file),
-      bundle: true,
-      platform: 'node',
-      target: 'node26',
-      format,
-    });
-  }
+  const options = { bundle: true, platform: 'node', target: 'node26' } as const;
+  await build({ ...options, entryPoints: ['src/library.ts'], outfile: join(directory, 'library.mjs'), format: 'esm' });
+  const script = `import { buildCommonJs } from ${JSON.stringify(resolve('scripts/common_js.mjs'))};
+    await buildCommonJs(['index', 'testing'], '.', ${JSON.stringify(options)});`;
+  await node('--input-type=module', '--eval', script);
 });
 after(() => rmSync(directory, { recursive: true }));
 
 test("calls and workers run under Jest's fake timers, installed before or after the import", async () => {
-  const steps = ["const { Client, TestBroker, Worker } = require('./library.js');", 'jest.useFakeTimers();'];
+  const steps = [
+    "const { Client, Worker } = require('./index.js'), { TestBroker } = require('./testing.js');",
+    'jest.useFakeTimers();',
+  ];
   const body = `${scenario}\ntest('runs', async () => expect(await scenario()).toBe('${expected}'), 60_000);`;
   writeFileSync(join(directory, 'after.test.js'), steps.join('\n') + body);
   writeFileSync(join(directory, 'before.test.js'), steps.toReversed().join('\n') + body);

@@ -65,6 +65,32 @@ test('import and require give the same classes', async () => {
   assert.match(await print('both.cjs', code), /\bClient EnqueuedTask .* Worker .*defineTask/);
 });
 
+test('a program loads the parts that it uses when it first uses them', async () => {
+  const code = `const { readFileSync } = require('node:fs');
+    const { Client, Worker } = require('penstock-queue');
+    const parts = { worker: 'var Runner =', schema: 'var schema =', spool: 'var Drainer =', testing: 'var TestQueue =' };
+    function report() {
+      const files = Object.keys(require.cache).filter((file) => file !== __filename);
+      const text = files.map((file) => readFileSync(file, 'utf8')).join('');
+      console.log('loaded:', ...Object.keys(parts).filter((part) => text.includes(parts[part])));
+    }
+    (async () => {
+      await using client = new Client();
+      const task = await client.enqueue('parts', 'double', 21);
+      report();
+      await using worker = new Worker({ queues: ['parts'] }).handle('double', (n) => 2 * n);
+      worker.start();
+      console.log(await task.result());
+      report();
+      await client.call('AdminService.GetStatus');
+      await new Client({ spoolDir: 'spool' }).close();
+      require('penstock-queue/testing');
+      report();
+    })();`;
+  const lines = (await print('parts.cjs', code)).split('\n');
+  assert.deepEqual(lines, ['loaded:', '42', 'loaded: worker', 'loaded: worker schema spool testing']);
+});
+
 test('a program runs when it is bundled, in either format', async () => {
   const example = /^```js\n([^]*?)^```/m.exec(readFileSync(join(root, 'README.md'), 'utf8'))![1]!;
   // CommonJS has no await outside of functions.

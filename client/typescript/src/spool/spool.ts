@@ -25,13 +25,10 @@ import { awaitHandover } from './handover';
 import { Installation } from './installation';
 import type { SpoolOptions, SpoolStatus } from './types';
 
-/** Validates the client's options. Returns undefined if they ask for no spool. */
-export function openSpool(options: SpoolOptions, calls: Calls, connection: ChannelOptions): Spool | undefined {
+/** Validates the client's options, of which at least one is set. */
+export function openSpool(options: SpoolOptions, calls: Calls, connection: ChannelOptions): Spool {
   const { spoolDir, spoolMaxBytes = 1 << 30, spoolTimeout = 1000 } = options;
-  if (spoolDir === undefined) {
-    if (options.spoolMaxBytes === undefined && options.spoolTimeout === undefined) return undefined;
-    throw invalidField('spoolDir', 'is required with spoolMaxBytes or spoolTimeout');
-  }
+  if (spoolDir === undefined) throw invalidField('spoolDir', 'is required with spoolMaxBytes or spoolTimeout');
   if (typeof spoolDir !== 'string' || spoolDir === '') {
     throw invalidField('spoolDir', `must be the path of a directory, got ${shown(spoolDir)}`);
   }

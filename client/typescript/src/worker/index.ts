@@ -6,5 +6,6 @@ export type { WorkerHooks } from './hooks';
 export type { Logger } from './logger';
 export type { SandboxOptions, WorkerOptions } from './options';
 export { RejectError, Release, RetryError, Snooze, type CancelReason, type CoolScope } from './outcomes';
-export { TaskCancelled, type TaskContext } from './task_context';
+export { TaskCancelled } from './task_cancelled';
+export type { TaskContext } from './task_context';
 export { Worker } from './worker';

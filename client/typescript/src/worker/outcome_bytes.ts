@@ -27,7 +27,8 @@ import {
   type ContextLinks,
   type Limits,
 } from './protocol';
-import { TaskCancelled, type TaskContext } from './task_context';
+import { TaskCancelled } from './task_cancelled';
+import type { TaskContext } from './task_context';
 import { cutMiddle } from './text';
 
 const contentTypeMax = 128;

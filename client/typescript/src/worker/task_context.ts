@@ -6,7 +6,6 @@ import { byName, toTaskFile } from '../files/handle';
 import { RunFiles } from '../files/run_files';
 import type { FileDestination, FileSource, OpenedFile, TaskFile } from '../files/types';
 import { workflowServiceApplyStep, type Delivery, type TaskSpecInit } from '../gen/messages';
-import { brand } from '../identity';
 import { checkOptions } from '../options';
 import { OutputWriter } from '../output/writer';
 import { Descendants } from '../propagation/descendants';
@@ -26,31 +25,12 @@ import { taskStorage } from './current_task';
 import { FollowUps } from './follow_ups';
 import type { CancelReason } from './outcomes';
 import type { ContextLinks, StepRequest } from './protocol';
+import { TaskCancelled } from './task_cancelled';
 import { cut } from './text';
 
 const followUpPayloadMax = 1 << 20;
 /** How long a cancelled task may take to store a step. */
 const cancelledStepTimeout = 5000;
-
-/** Asks a handler to end; the `reason` of its signal. */
-export class TaskCancelled extends PenstockError {
-  static {
-    brand(this, 'TaskCancelled');
-  }
-
-  override readonly name: string = 'TaskCancelled';
-
-  constructor(readonly reason: CancelReason) {
-    super('CANCELLED', reasons[reason]);
-  }
-}
-
-const reasons: Record<CancelReason, string> = {
-  cancelled: 'the task was cancelled',
-  timeout: 'the run timeout of the attempt has passed',
-  lease_lost: 'another worker has the task',
-  shutdown: 'the worker is shutting down',
-};
 
 /** What a handler knows of its task, and may say. */
 export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
