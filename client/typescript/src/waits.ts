@@ -2,6 +2,7 @@
 import { PenstockError } from './errors';
 import { taskServiceWaitTask, taskServiceWaitTasks, type Task, type WaitTasksResponseEntry } from './gen/messages';
 import type { Selector } from './lookup';
+import { WaitBursts } from './many/wait_burst';
 import { Calls } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
 import { backoff, elapsed } from './rpc/pause';
@@ -22,6 +23,10 @@ interface Connection {
 
 export class Waits {
   private readonly connections: Connection[];
+  private readonly bursts = new WaitBursts(async (taskIds, timeout) => {
+    const options = { timeout: timeout + answerTime, once: true, waits: true };
+    return (await this.call((calls) => calls.ask(taskServiceWaitTasks, { taskIds, timeout }, options))).entries;
+  });
 
   constructor(
     channel: Channel,
@@ -40,6 +45,12 @@ export class Waits {
     untilFailure = false,
   ): Promise<Task> {
     const deadline = elapsed() + timeout;
+    const joined = 'taskId' in selector && !untilFailure && this.bursts.join(selector.taskId, timeout, signal);
+    if (joined) {
+      const task = await joined;
+      // Only WaitTask reports a task of another type. One without retention has no spec at its end.
+      if (task && (!selector.type || !task.spec || task.spec.type === selector.type)) return task;
+    }
     const connection = this.connection();
     const since = connection.channel.route.turn;
     connection.waits++;
@@ -125,6 +136,7 @@ export class Waits {
   }
 
   close(): void {
+    this.bursts.close();
     for (const { channel, calls } of this.connections) {
       calls.close();
       channel.close();

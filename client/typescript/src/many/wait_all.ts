@@ -5,7 +5,7 @@ import { elapsed } from '../rpc/pause';
 import { statusError } from '../rpc/status';
 import type { Waits } from '../waits';
 
-const requestTasksMax = 1000;
+export const requestTasksMax = 1000;
 
 /** By task ID: the finished task, or the reason why it cannot be awaited. */
 export type Outcomes = Map<string, Task | PenstockError>;

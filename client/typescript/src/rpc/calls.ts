@@ -21,7 +21,7 @@ export interface CallOptions {
 }
 
 /** Calls of a client that the broker looks into at a time. */
-const asksMost = 256;
+export const asksMost = 256;
 /** A call that waits at the broker for longer costs it nothing any more. */
 const lookTime = 100;
 
