@@ -266,6 +266,24 @@ export class Writer {
   }
 }
 
+const nameBytesMax = 64;
+/** Short ASCII strings that were read before, by a hash of their bytes. */
+const names = new Array<string>(256).fill('');
+
+/** Queues, types and content types recur. Finding one again is cheaper than decoding it, and V8 keeps its hash. */
+function nameIn(buffer: Buffer, start: number, size: number): string {
+  const slot = (size * 61 + buffer[start]! * 31 + buffer[start + (size >> 1)]! * 7 + buffer[start + size - 1]!) & 255;
+  const known = names[slot]!;
+  if (known.length === size) {
+    let i = 0;
+    while (i < size && known.charCodeAt(i) === buffer[start + i]) i++;
+    if (i === size) return known;
+  }
+  const text = buffer.toString('utf8', start, start + size);
+  if (text.length === size) names[slot] = text;
+  return text;
+}
+
 /** Reads a message. What it returns as bytes shares them with the message. */
 export class Reader {
   constructor(
@@ -341,7 +359,8 @@ export class Reader {
     const size = this.uint32();
     const start = this.pos;
     this.pos += size;
-    return size === 0 ? '' : this.buffer.toString('utf8', start, this.pos);
+    if (size === 0) return '';
+    return size > nameBytesMax ? this.buffer.toString('utf8', start, this.pos) : nameIn(this.buffer, start, size);
   }
 
   bytes(): Buffer {

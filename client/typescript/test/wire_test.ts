@@ -153,3 +153,15 @@ test('a fixed64 is little-endian and keeps all its bits', () => {
   assert.equal(w.written().toString('hex'), 'feffffffffffffff');
   assert.equal(scalars['fixed64']!.read(new Reader(w.written())), '18446744073709551614');
 });
+
+test('a string is not mistaken for a similar one that was read before', () => {
+  const similar = ['mail.send', 'mXil.send', 'mail.sXnd', 'mail.send', 'é', 'Ã©', 'aé', 'a\uFFFD'].map((text) =>
+    Buffer.from(text),
+  );
+  similar.push(Buffer.of(0xe9), Buffer.of(0x61, 0xe9), Buffer.of(0x61, 0xfd));
+  for (const bytes of [...similar, ...similar.toReversed()]) {
+    const w = new Writer();
+    w.raw(bytes);
+    assert.equal(new Reader(w.written()).string(), bytes.toString());
+  }
+});

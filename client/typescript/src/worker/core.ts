@@ -646,7 +646,7 @@ export class WorkerCore {
   }
 
   private isLimited(type: string): boolean {
-    return Object.hasOwn(this.options.typeLimits, type);
+    return this.typeLimits.length > 0 && Object.hasOwn(this.options.typeLimits, type);
   }
 
   /** Whether its handler has begun, which the main thread may have said in Claims alone. */

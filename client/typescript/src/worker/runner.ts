@@ -123,6 +123,10 @@ export class Runner {
     this.links.limits = limits;
   }
 
+  private get isIdle(): boolean {
+    return this.running === 0 && this.queueHead === this.queue.length && this.gathering.size === 0;
+  }
+
   onTasks({ bytes, at }: Extract<ToMain, { kind: 'tasks' }>): void {
     const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     for (let i = 0; i < at.length; i += 3) {
@@ -314,7 +318,9 @@ export class Runner {
     const sequence = this.nextSequence++;
     if (abandoned?.stuck) this.countStuck(task.type, -1);
     else this.running--;
-    this.soon();
+    // After the last handler, no other outcome can join this one and no task can take its slot.
+    const isLast = verdict.kind === outcomeDone && abandoned === undefined && this.isIdle;
+    if (!isLast) this.soon();
     if (abandoned === undefined) {
       this.count(
         task,
@@ -324,7 +330,9 @@ export class Runner {
       );
       if (this.closed && verdict.kind === outcomeInterrupted) return;
       if (verdict.error === undefined) this.options.reporter.retain(sequence, task);
-      return this.options.reporter.onVerdict(task, verdict);
+      this.options.reporter.onVerdict(task, verdict);
+      if (isLast) this.flush();
+      return;
     }
     clearTimeout(abandoned.timer);
     this.abandoned.delete(task);

@@ -47,8 +47,6 @@ class Session {
   private readonly core: WorkerCore;
   private readonly channel: Channel;
   private readonly claims: Claims;
-  /** Spares a worker with one queue from decoding its name for each task. */
-  private readonly onlyQueue: string | undefined;
   private stream: Stream | undefined;
   private welcomed = false;
   private sessionId = '';
@@ -95,7 +93,6 @@ class Session {
       // Only the core knows when a longer backoff is safe.
       reconnect: { ...core.reconnect, max: pauseWithTasks },
     });
-    this.onlyQueue = options.hello.queues?.length === 1 ? options.hello.queues[0] : undefined;
     this.channel.hold();
     if (options.exitWhenBlocked) setInterval(() => this.watchEventLoop(), afterCancel).unref();
     this.awaitsFirstToken = options.asksForToken;
@@ -272,7 +269,7 @@ class Session {
       const end = reader.pos + size;
       if (tag === 18) {
         const start = reader.pos;
-        const index = this.core.onDelivery(readDelivery(reader, end, this.onlyQueue), time, cancels);
+        const index = this.core.onDelivery(readDelivery(reader, end), time, cancels);
         if (index !== undefined) at.push(index, start, end);
       } else if (tag === 24) acknowledged = reader.long();
       else if (tag === 10) this.onWelcome(decodeWelcome(reader, end), time, cancels);
@@ -493,11 +490,11 @@ class Session {
 }
 
 /** What this thread needs of a delivery. The main thread reads the rest. */
-function readDelivery(reader: Reader, end: number, queue = ''): Delivery {
+function readDelivery(reader: Reader, end: number): Delivery {
   const task: Delivery = {
     id: '',
     lease: noBytes,
-    queue,
+    queue: '',
     type: '',
     attempt: 0,
     maxAttempts: 0,
@@ -521,7 +518,7 @@ function readDelivery(reader: Reader, end: number, queue = ''): Delivery {
       while (reader.pos < last) {
         const inner = reader.uint32();
         if (inner === 18) task.type = reader.string();
-        else if (inner === 10 && queue === '') task.queue = reader.string();
+        else if (inner === 10) task.queue = reader.string();
         else reader.skip(inner & 7);
       }
     } else reader.skip(tag & 7);
