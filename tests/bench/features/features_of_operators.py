@@ -296,7 +296,7 @@ def _(t: Trial) -> None:
 @feature("follow the audit log")
 def _(t: Trial) -> None:
     queue = t.queue()
-    with closing(t.via.follow("FollowAudit", filter={"queue": queue})) as stream:
+    with closing(t.via.follow("FollowAudit", filter={"queue": queue}, after_position=0)) as stream:
         next(stream)
         with t.timed(t.calls):
             for _ in range(t.calls):

@@ -5,9 +5,7 @@ import subprocess
 from pathlib import Path
 
 from harness.paths import ROOT
-from via_cli import Cli
-from via_http import SERVICES, Http
-from via_sqs import Sqs
+from via_http import SERVICES
 
 # What the benchmark leaves out on purpose, with the reason. A command stands for its subcommands too.
 EXCUSED = {
@@ -47,20 +45,14 @@ def _commands(programs: Path) -> set[str]:
     return commands - {f"penstock{parent}" for parent, _ in words}
 
 
-def untimed(programs: Path) -> list[str]:
-    """Call this after a run of all features through HTTP, SQS and the CLI."""
-    sqs = re.findall(r"rpc (\w+)", (ROOT / "proto/penstock/internal/v1/sqs.proto").read_text())
-    known = [f"penstock {template}" for template in Cli.used] + list(EXCUSED)
-    return sorted(
-        [
-            method
-            for method, service in SERVICES.items()
-            if method not in Http.used and not {method, service} & set(EXCUSED)
-        ]
-        + [f"SQS {action}" for action in set(sqs) - Sqs.used]
-        + [
-            command
-            for command in _commands(programs)
-            if not any(f"{command} ".startswith(f"{each} ") or each.startswith(f"{command} ") for each in known)
-        ]
-    )
+def untimed(programs: Path, used: dict[str, set[str]]) -> list[str]:
+    """`used` is what a run of all features has called, by interface."""
+    methods = {method for method, service in SERVICES.items() if service not in EXCUSED} - used["http"]
+    actions = set(re.findall(r"rpc (\w+)", (ROOT / "proto/penstock/internal/v1/sqs.proto").read_text())) - used["sqs"]
+    commands = {
+        command
+        for command in _commands(programs)
+        if not any(f"penstock {template} ".startswith(f"{command} ") for template in used["cli"])
+        and command.rpartition(" ")[0] not in EXCUSED
+    }
+    return sorted((methods | {f"SQS {action}" for action in actions} | commands) - EXCUSED.keys())

@@ -45,6 +45,9 @@ class Interface:
 
     usual_calls = 30
 
+    def __init__(self) -> None:
+        self.used: set[str] = set()  # The methods, actions or commands that it has called.
+
     def call(self, method: str, /, **request: Any) -> Any:
         raise Absent(f"no equivalent of {method}")
 

@@ -32,7 +32,7 @@ class Cell:
     def worst_growth(self) -> float:
         """A scan may grow in proportion to its neighbors."""
         allowed = {ITEMS: 1, NEIGHBORS: FACTOR if self.scans else 1}
-        return max(ratio / allowed[size] for size in allowed for ratio in self.growth(size).values())
+        return max(_worst(self.growth(size)) / allowed[size] for size in allowed)
 
 
 def ratios(usage: Usage, base: Usage) -> dict[str, float]:
@@ -75,7 +75,7 @@ class Report:
         ]
 
     def text(self) -> str:
-        by_cost = sorted(self._measured, key=lambda cell: max(self._cost(cell).values()), reverse=True)
+        by_cost = sorted(self._measured, key=lambda cell: _worst(self._cost(cell)), reverse=True)
         absent = defaultdict(list)
         for cell in self._cells:
             if cell.absent:
@@ -91,6 +91,11 @@ class Report:
         if failures := [f"{cell.feature} ({cell.interface}): {cell.failure}" for cell in self._cells if cell.failure]:
             sections += ["Failures", "\n".join(failures)]
         return "\n\n".join(sections)
+
+
+def _worst(values: dict[str, float]) -> float:
+    """Leaves out `wire`, which includes the traffic of other processes."""
+    return max((ratio for name, ratio in values.items() if name != "wire"), default=0)
 
 
 def _growth_row(cell: Cell) -> list[str]:

@@ -122,6 +122,7 @@ def main() -> int:
     features = sorted((f for f in FEATURES.values() if re.search(arguments.feature, f.name)), key=lambda f: f.once)
     cells: list[Cell] = []
     plain: dict[str, Usage] = {}
+    used: dict[str, set[str]] = {}
     random.seed(0)
     with tempfile.TemporaryDirectory(prefix="penstock_bench_") as directory:
         note("storing the neighbors")
@@ -140,10 +141,11 @@ def main() -> int:
                 usages = [attempt(FEATURES[PLAIN], site, plain_via, scale) for _ in range(5)]
                 plain[interface] = sorted(usages, key=lambda usage: usage.broker_cpu)[2]
                 cells += [measure(feature, interface, setups, scale, arguments.rounds) for feature in features]
+                used[interface] = {name for _, via in setups.values() for name in via.used}
 
     report = Report(cells, plain)
     is_complete = not arguments.feature and {"http", "sqs", "cli"} <= set(arguments.interface)
-    untimed = gaps.untimed(programs) if is_complete else []
+    untimed = gaps.untimed(programs, used) if is_complete else []
     print(report.text(), excuses, sep="\n\n")
     if untimed:
         print("\nIn the product, but neither timed nor excused in gaps.py\n", *untimed, sep="\n")

@@ -7,10 +7,11 @@ import select
 import shlex
 import subprocess
 import tempfile
+import threading
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
-from typing import IO, Any, ClassVar, override
+from typing import IO, Any, override
 
 from harness.ports import reserved_port
 from harness.waiting import LIMIT, until
@@ -26,7 +27,6 @@ _COMMANDS = {
     "SearchTasks": "task list --newest",
     "WaitTask": "task wait {task_id}",
     "WaitTasks": "task wait {task_ids}",
-    "WatchTask": "task tail {task_id}",
     "ListTaskLogLines": "task tail {task_id}",
     "UpdateTask": "task update {task_id}",
     "DeleteTask": "task delete {task_id}",
@@ -111,7 +111,7 @@ _FLAGS = {
     "page_size": "limit",
     "text": "search",
     "interval": "every",
-    "start_time": "start",
+    "after_position": "after",
     "target_queue": "to",
     "window": "since",
     **dict.fromkeys(["update_mask", "include_groups", "include_values", "search_payloads", "last_number"]),
@@ -126,10 +126,12 @@ def _flatten(request: Json, parent: str = "") -> Iterator[tuple[str, Any]]:
             yield name, [f"{key}={item}" for key, item in value.items()]
         elif name == "rate" and isinstance(value, dict):
             yield name, f"{value['tasks']}/{value['period']}"
-        elif isinstance(value, dict) and value:
+        elif name == "circuit_breaker":
+            yield name, True
+        elif isinstance(value, dict):
             yield from _flatten(value, name)
         else:
-            yield (f"{parent}.{name}" if f"{parent}.{name}" in _FLAGS else name), True if value == {} else value
+            yield (f"{parent}.{name}" if f"{parent}.{name}" in _FLAGS else name), value
 
 
 def _words(value: Any) -> list[str]:
@@ -143,9 +145,9 @@ def _children_cpu() -> float:
 
 class Cli(Interface):
     usual_calls = 3
-    used: ClassVar[set[str]] = set()
 
     def __init__(self, server: Server) -> None:
+        super().__init__()
         self._server = server
         self._directory = Path(tempfile.mkdtemp(dir=server.directory))
         self.ended = self._directory / "ended"
@@ -228,6 +230,8 @@ class Cli(Interface):
         pipe = subprocess.PIPE
         with subprocess.Popen(command, env=self._environment, stdout=pipe, stderr=pipe) as process:
             assert process.stdout and process.stderr
+            watchdog = threading.Timer(LIMIT, process.kill)
+            watchdog.start()
             try:
                 if method == "SubscribeTasks":
                     self._await_subscription(request["queue"], process.stdout)
@@ -235,6 +239,7 @@ class Cli(Interface):
                 yield from map(json.loads, process.stdout)
                 require(process.wait() == 0, f"{method}: {process.stderr.read()[:300]!r}")
             finally:
+                watchdog.cancel()
                 process.terminate()
 
     def _await_subscription(self, queue: str, output: IO[bytes]) -> None:

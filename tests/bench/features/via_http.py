@@ -7,7 +7,7 @@ import struct
 import time
 from collections.abc import Generator, Sequence
 from contextlib import closing
-from typing import Any, ClassVar, override
+from typing import Any, override
 
 from harness.paths import ROOT
 from harness.waiting import LIMIT
@@ -63,9 +63,8 @@ def lease_of(delivery: Json) -> Json:
 
 
 class Http(Interface):
-    used: ClassVar[set[str]] = set()
-
     def __init__(self, server: Server) -> None:
+        super().__init__()
         self._port = server.process.web_port
         self.web = Connection(self._port)
 
@@ -130,7 +129,8 @@ class Http(Interface):
         if handler.release:
             raise Absent("a pull worker has no release")
         while count > 0:
-            deliveries = self.lease(queue, min(count, handler.slots), labels=handler.labels)
+            limit = handler.slots if handler.steps else min(count, handler.slots)  # Children do not count.
+            deliveries = self.lease(queue, limit, labels=handler.labels)
             count -= self.handle(queue, deliveries, handler)
 
     def lease(self, queue: str, limit: int, **more: Any) -> list[Json]:

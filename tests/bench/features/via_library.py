@@ -109,6 +109,7 @@ def _arguments(method: str, request: Json) -> Json:
 
 class Library(Interface):
     def __init__(self, server: Server, command: list[str]) -> None:
+        super().__init__()
         self._server = server
         self._log: collections.deque[str] = collections.deque(maxlen=3)
         self._driver = Driver(command, lambda source, line: self._log.append(line[:200]) if source == "#" else None)

@@ -3,7 +3,7 @@
 import itertools
 import json
 import uuid
-from typing import Any, ClassVar, override
+from typing import Any, override
 
 from interface import Absent, Handler, Interface, Json, only, require
 from server import Server
@@ -11,9 +11,8 @@ from via_http import Connection
 
 
 class Sqs(Interface):
-    used: ClassVar[set[str]] = set()
-
     def __init__(self, server: Server) -> None:
+        super().__init__()
         self._port = server.sqs_port
         self.connection = Connection(self._port)
 
