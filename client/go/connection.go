@@ -30,14 +30,11 @@ const pauseWithTasks = 500 * time.Millisecond
 // keep does what is due by time, also while there is no connection.
 func (w *Worker) keep(closing context.Context) {
 	defer w.parts.Done()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for {
 		select {
 		case <-closing.Done():
 			return
-		case <-w.keeper:
-		case <-timer.C:
+		case <-w.keeper.C:
 		}
 		w.mu.Lock()
 		now := w.now()
@@ -49,7 +46,7 @@ func (w *Worker) keep(closing context.Context) {
 			w.signal()
 		}
 		w.wakesAt = min(w.core.NextDeadline(), now+time.Minute)
-		timer.Reset(max(w.wakesAt-now, time.Millisecond))
+		w.keeper.Reset(max(w.wakesAt-now, time.Millisecond))
 		w.mu.Unlock()
 	}
 }
@@ -202,7 +199,7 @@ func (w *Worker) write(stream grpc.ClientStream, end <-chan error) (saidGoodbye 
 		var request *pb.WorkRequest
 		if now := w.now(); w.core.WantsFrame(now) {
 			request = w.core.Frame(now)
-			w.wakeKeeper()
+			w.advanceKeeper(now)
 		} else if w.leaving && !saidGoodbye {
 			saidGoodbye = true
 			request = &pb.WorkRequest{Goodbye: true}

@@ -27,17 +27,15 @@ func (w *Worker) after(now time.Duration) {
 	if w.core.WantsFrame(now) {
 		w.signal()
 	}
-	w.wakeKeeper()
+	w.advanceKeeper(now)
 	w.notify()
 }
 
-// wakeKeeper requires the lock.
-func (w *Worker) wakeKeeper() {
-	if w.core.NextDeadline() < w.wakesAt {
-		select {
-		case w.keeper <- struct{}{}:
-		default:
-		}
+// advanceKeeper never postpones the timer, so that a series of short tasks sets it only once. Under the lock.
+func (w *Worker) advanceKeeper(now time.Duration) {
+	if next := w.core.NextDeadline(); next < w.wakesAt {
+		w.wakesAt = next
+		w.keeper.Reset(next - now)
 	}
 }
 

@@ -95,12 +95,12 @@ type Worker struct {
 	stopHealth func()          // closes HealthAddress
 	backend    bridge.Backend  // serves the steps in penstocktest
 
-	wake   chan struct{} // there may be something to tell
-	keeper chan struct{} // something is due earlier than the keeper thinks
+	wake chan struct{} // there may be something to tell
 
 	mu        sync.Mutex
 	core      *session.Core             // nil: not started
-	wakesAt   time.Duration             // when the keeper looks again
+	keeper    *time.Timer               // wakes the keeper
+	wakesAt   time.Duration             // when that timer fires
 	changed   chan struct{}             // closed when somebody who waits is to look again; nil: nobody waits
 	attempts  []metrics.Attempts        // sorted by type
 	steps     *rpc.Caller               // nil until the first durable step, output item or cost report
@@ -135,7 +135,7 @@ func NewWorker(options WorkerOptions) *Worker {
 	drain, onDrain := context.WithCancel(context.Background())
 	return &Worker{
 		options: options, token: func() Token { return token }, handlers: map[string]*handler{}, start: time.Now(),
-		wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), ended: make(chan struct{}), senders: map[string]*output.Sender{},
+		wake: make(chan struct{}, 1), ended: make(chan struct{}), senders: map[string]*output.Sender{},
 		slots: orDefault(options.Concurrency, defaultConcurrency), stopHealth: func() {}, drain: drain, onDrain: onDrain,
 	}
 }
@@ -376,6 +376,7 @@ func (w *Worker) launch(ctx context.Context, getenv environment) error {
 	}
 	closing, cancel := context.WithCancel(context.Background())
 	w.closing = cancel
+	w.keeper = time.NewTimer(0)
 	w.parts.Add(2)
 	go w.keep(closing)
 	w.parts.Go(func() { connection.Token.KeepFresh(closing) })

@@ -196,8 +196,10 @@ func (f *frames) seal() *frame {
 	return sealed
 }
 
+func (f *frames) hasUnsent() bool { return f.filling != nil || len(f.waiting) > 0 }
+
 // idle says that there is nothing to send and nothing under way.
-func (f *frames) idle() bool { return f.filling == nil && len(f.waiting) == 0 && len(f.inFlight) == 0 }
+func (f *frames) idle() bool { return !f.hasUnsent() && len(f.inFlight) == 0 }
 
 // next is the frame to write now, which is then in flight; nil: none.
 func (f *frames) next(now time.Duration) *frame {

@@ -404,8 +404,10 @@ func (l *lane) read(stream grpc.ClientStream, turn rpc.Turn) error {
 		l.mu.Lock()
 		l.frames.onAnswer(response, l.now())
 		l.makeRoom()
+		if l.frames.hasUnsent() {
+			l.signal()
+		}
 		l.mu.Unlock()
-		l.signal()
 	}
 }
 

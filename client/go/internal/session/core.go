@@ -101,6 +101,7 @@ type Core struct {
 	lastStartFrame uint64
 	acknowledged   uint64
 	flushDue       bool // the broker delays acknowledgements unless the latest request is empty
+	verdictAwaited bool // a hook or a log line may depend on an unconfirmed outcome
 
 	outcomeAlone bool // the next outcome needs a frame of its own
 	round        round
@@ -288,7 +289,7 @@ func (c *Core) OnAcknowledged(frame uint64) {
 		c.unconfirmed = c.unconfirmed[1:]
 	}
 	if len(c.unconfirmed) == 0 {
-		c.flushAt = Never
+		c.flushAt, c.verdictAwaited = Never, false
 	}
 }
 

@@ -82,9 +82,7 @@ func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
 	}
 	request.Draining, c.drainingTold = c.draining, c.draining
 	c.flushDue = c.lastStartFrame > c.acknowledged
-	if len(c.unconfirmed) > 0 && c.options.OnSettled != nil && !c.options.Offline {
-		c.flushAt = now + flushDelay
-	}
+	c.scheduleFlush(now)
 	return request
 }
 
@@ -138,6 +136,7 @@ func (c *Core) takeOutcomes(request *pb.WorkRequest, space *frameSpace) {
 	for ; count < c.round.outcomes && space.take(c.pending[count].size, count == 0); count++ {
 		request.Outcomes = append(request.Outcomes, c.pending[count].message)
 		c.pending[count].sent, c.pending[count].resent = true, c.pending[count].sent
+		c.verdictAwaited = c.verdictAwaited || !isCompleted(c.pending[count].message)
 	}
 	c.outcomeAlone = count == 0 && c.round.outcomes > 0
 	if count > 0 {

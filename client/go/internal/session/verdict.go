@@ -7,8 +7,12 @@ import (
 	"penstock.internal/penstock/internal/pb"
 )
 
-// The broker delays acknowledgements. A worker that has been idle for this long asks for them.
-const flushDelay = 10 * time.Millisecond
+// The broker delays acknowledgements until its next response. An idle worker asks for them after one of these delays.
+const (
+	flushDelay = 10 * time.Millisecond
+	// Only the metrics wait for accepted completions. Asking as early would double the messages of a lightly loaded worker.
+	completionFlushDelay = time.Second
+)
 
 // A Verdict is what the broker has done with an outcome.
 type Verdict int
@@ -19,6 +23,17 @@ const (
 	Discarded         // it had no effect
 	Unknown           // the lease ended before the response arrived
 )
+
+// scheduleFlush is called for each request that is not empty.
+func (c *Core) scheduleFlush(now time.Duration) {
+	switch {
+	case len(c.unconfirmed) == 0 || c.options.OnSettled == nil || c.options.Offline:
+	case c.verdictAwaited:
+		c.flushAt = now + flushDelay
+	default:
+		c.flushAt = now + completionFlushDelay
+	}
+}
 
 // RefusesCompletion reports whether OnRefusal will turn a completion into a failed attempt.
 func (c *Core) RefusesCompletion(refusal *pb.Refusal) bool {
@@ -31,6 +46,10 @@ func (c *Core) RefusesCompletion(refusal *pb.Refusal) bool {
 
 // noteRefusal must precede the acknowledgement of the outcome's frame.
 func (c *Core) noteRefusal(refusal *pb.Refusal) {
+	c.verdictAwaited = true
+	if c.flushAt != Never {
+		c.flushAt = 0
+	}
 	for _, frame := range c.unconfirmed {
 		for _, o := range frame.outcomes {
 			switch {

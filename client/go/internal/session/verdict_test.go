@@ -14,7 +14,7 @@ func TestOutcomesAreSettledByTheBrokersResponse(t *testing.T) {
 	s.finish("a", done())
 	s.finish("b", done())
 	s.frame()
-	if s.now = s.core.NextDeadline(); s.now != flushDelay || s.core.Frame(s.now).String() != "" || len(verdicts) > 0 {
+	if s.now = s.core.NextDeadline(); s.now != completionFlushDelay || s.core.Frame(s.now).String() != "" || len(verdicts) > 0 {
 		t.Errorf("asked for the acknowledgement at %v, and settled %v", s.now, verdicts)
 	}
 	s.core.OnRefusal(&pb.Refusal{TaskId: "b", FencingToken: 1, Reason: pb.Refusal_REASON_STALE_LEASE}, nil)
@@ -24,6 +24,24 @@ func TestOutcomesAreSettledByTheBrokersResponse(t *testing.T) {
 	s.finish("d", done())
 	s.core.OnSessionLost()
 	s.expect("a, b, d and c", fmt.Sprint(verdicts), fmt.Sprint([]Verdict{Accepted, Discarded, Discarded, Unknown}))
+}
+
+func TestOnlyFailuresAndRefusalsHastenTheAcknowledgement(t *testing.T) {
+	s := play(t, Options{Concurrency: 4, OnSettled: func(*Run, *pb.TaskOutcome, Verdict) {}})
+	s.deliver("x", "a b c")
+	s.finish("a", failed("error", "broken", ""))
+	s.frame()
+	s.finish("b", done())
+	s.frame()
+	s.expect("a failure, then a completion", s.core.NextDeadline().String(), flushDelay.String())
+	s.core.OnAcknowledged(2)
+	s.finish("c", done())
+	s.frame()
+	s.expect("a completion alone", s.core.NextDeadline().String(), completionFlushDelay.String())
+	s.core.OnRefusal(&pb.Refusal{TaskId: "c", FencingToken: 1, Reason: pb.Refusal_REASON_INVALID}, nil)
+	if !s.core.WantsFrame(s.now) || s.core.Frame(s.now).String() != "" {
+		t.Error("a refusal did not lead to an empty request")
+	}
 }
 
 func TestOnlyHandlersThatAShutdownCutsShortAreInterrupted(t *testing.T) {
