@@ -1,5 +1,7 @@
 // How the broker sets up jemalloc.
 
+#include "broker/allocator.h"
+
 #include <jemalloc/jemalloc.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
@@ -7,6 +9,8 @@
 
 #include <cerrno>
 #include <cstdint>
+#include <cstring>
+#include <string>
 
 #include "common/profiling/jemalloc_options.h"
 
@@ -40,4 +44,22 @@ extern "C" int madvise(void* addr, size_t len, int advice) noexcept {
     errno = earlier_error;
   }
   return static_cast<int>(syscall(SYS_madvise, addr, len, advice));
+}
+
+// Under a load of large tasks, what was freed in the last two seconds comes to 50 MiB and more.
+absl::Status penstock::broker::FitAllocatorTo(uint64_t memory_limit) {
+  if (memory_limit >= uint64_t{512} << 20) return absl::OkStatus();
+  const auto shorten = [](const std::string& name) {
+    ssize_t decay_ms = 200;
+    return mallctl(name.c_str(), nullptr, nullptr, &decay_ms, sizeof(decay_ms));
+  };
+  unsigned arenas = 0;
+  size_t size = sizeof(arenas);
+  int error = mallctl("arenas.narenas", &arenas, &size, nullptr, 0);
+  if (error == 0) error = shorten("arenas.dirty_decay_ms");  // for those that are not in use yet
+  for (unsigned arena = 0; error == 0 && arena < arenas; ++arena) {
+    error = shorten("arena." + std::to_string(arena) + ".dirty_decay_ms");
+    if (error == EFAULT) error = 0;  // it is not in use yet
+  }
+  return error == 0 ? absl::OkStatus() : absl::InternalError(std::strerror(error));
 }

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/allocator.h"
 #include "broker/dev_main.h"
 #include "broker/kubernetes/node_zone.h"
 #include "broker/kubernetes/rollout_controller.h"
@@ -108,6 +109,11 @@ int main(int argc, char** argv) {
   const penstock::broker::GrpcProcess grpc_process;
   if (dev.dev) return penstock::broker::RunDev(dev, options, signals, std::cout);
   penstock::LogFor("server").info("resources cpus={} memory_budget={}", limits.cpus, options.grpc.memory_max);
+  if (penstock::broker::FitAllocatorTo != nullptr) {
+    if (const absl::Status status = penstock::broker::FitAllocatorTo(options.grpc.memory_max); !status.ok()) {
+      penstock::LogFor("server").error("cannot configure the allocator error=\"{}\"", status.ToString());
+    }
+  }
   if (limits.memory_bytes && options.grpc.memory_max > *limits.memory_bytes) {
     penstock::LogFor("server").warn(
         "limits.memory exceeds the cgroup's memory limit, so the kernel may kill the broker; raise that limit, or "

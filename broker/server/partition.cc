@@ -167,6 +167,8 @@ absl::Status Partition::CheckAccessControl(const StoreReader& store) const {
 absl::Status Partition::Lead(std::unique_ptr<CommitLog> log) {
   EngineOptions engine_options{.core = options_.core, .mailbox = options_.mailbox};
   engine_options.core.young_bytes = std::min<size_t>(options_.core.young_bytes, options_.grpc.memory_max / 8);
+  engine_options.core.block_cache_bytes =
+      std::min<size_t>(options_.core.block_cache_bytes, options_.grpc.memory_max / 16);
   engine_options.core.send_budget_bytes = options_.grpc.memory_max / 8 / options_.cluster.placement().partitions();
   engine_options.core.max_payload_bytes = options_.api.payload;
   engine_options.core.max_result_bytes = options_.api.result;
