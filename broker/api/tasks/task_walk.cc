@@ -25,6 +25,7 @@ constexpr size_t kCostMax = 5'000;         // a task, or a lane, costs 1,
 constexpr size_t kPayloadPerCost = 1'024;  // and so many bytes of a payload that is looked into, too
 constexpr uint32_t kRunsMax = 256;
 constexpr uint32_t kRunningMax = 500;
+constexpr size_t kBlockCost = 8;
 constexpr size_t kDoneMax = 256;
 constexpr size_t kTimersMin = 256;
 // Skipping history is much cheaper than reading tasks. A record counts as at least this many bytes.
@@ -266,6 +267,11 @@ class Walker final : public std::enable_shared_from_this<Walker> {
   // True: the lane's runs in the reply have been visited to the end.
   absl::StatusOr<bool> VisitRuns(const LaneView& lane, uint64_t from_block, uint64_t from_slot) {
     for (const LaneRun& run : lane.runs) {
+      if (Full()) {
+        MoveTo(kWaiting, lane.lane.value(), run.block.value(), run.block.value() == from_block ? from_slot : 0);
+        return false;
+      }
+      if (!run.gone.empty()) cost_ += kBlockCost;  // no task of it may be left to count
       const auto block = reader_->Block(run.block, filter_->parts().payload);
       if (absl::IsNotFound(block.status())) continue;  // all its tasks are finished meanwhile
       if (absl::IsDataLoss(block.status())) {
