@@ -264,13 +264,11 @@ def test_queues_schedules_and_throttles_are_steered(penstock_broker: TestBroker)
 def test_both_clients_have_the_same_calls() -> None:
     pairs: list[tuple[Any, Any]] = [(Client, AsyncClient)]
     client = Client()
-    pairs += [
-        (type(getattr(client, name)), type(getattr(client.as_async(), name)))
-        for name in ("queues", "schedules", "throttles", "bulk")
-    ]
+    groups = ("queues", "schedules", "throttles", "bulk")
+    pairs += [(type(getattr(client, name)), type(getattr(client.as_async(), name))) for name in groups]
     for threads, loops in pairs:
         calls = {name: each for name, each in vars(threads).items() if not name.startswith("_")}
-        for name in calls.keys() - {"submit", "as_async"}:
+        for name in calls.keys() - {"submit", "as_async", *groups}:
             assert hasattr(loops, name), f"{loops.__name__} has no {name}"
             theirs = inspect.signature(getattr(loops, name)).parameters
             assert list(inspect.signature(calls[name]).parameters) == list(theirs), name
