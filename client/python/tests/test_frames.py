@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from penstock import Client
-from penstock._producer.enqueue_request import ENQUEUE_MANY
+from penstock._producer.enqueue import ENQUEUE_MANY
 from penstock._producer.frames import Frame, Frames, Part
 from penstock._rpc.calls import Attempts
 from penstock.errors import DeadlineExceeded, InvalidArgument, PermissionDenied, Unauthenticated, Unavailable

@@ -55,13 +55,6 @@ class OtherPartition(errors.FailedPrecondition):
     """The patterns of all of them, as Placement takes them."""
 
 
-class Rejection(grpc.RpcError):
-    """An error that the broker has sent in a message, instead of as the status of a call."""
-
-    def __init__(self, error: errors.Error) -> None:
-        self.error = error
-
-
 def make_error(code: int, message: str, details: Iterable[Any] = ()) -> errors.Error:
     """`details` are google.protobuf.Any of any pool."""
     field = limit = retry_after = leader = partitions = None
@@ -109,8 +102,6 @@ _RESET_CODES = ("INTERNAL", "UNKNOWN", "RESOURCE_EXHAUSTED", "PERMISSION_DENIED"
 
 def error_of(call: Any, endpoint: str, *, in_cluster: bool = False) -> errors.Error:
     """The error of a finished gRPC call, or of a grpc.RpcError, which is one."""
-    if isinstance(call, Rejection):
-        return call.error
     code: grpc.StatusCode = call.code()
     message = call.details() or code.name.lower().replace("_", " ")
     for key, value in call.trailing_metadata() or ():

@@ -20,8 +20,7 @@ from penstock._new_task import NewTask, require_new_task
 from penstock._options import varint
 from penstock._producer import outgoing
 from penstock._producer.core import check_transaction
-from penstock._producer.enqueue import SEND_AGAIN, is_of_broker
-from penstock._producer.enqueue_request import ENQUEUE_MANY
+from penstock._producer.enqueue import ENQUEUE_MANY, SEND_AGAIN, is_of_broker
 from penstock._producer.frames import Part, nobody
 from penstock._proto import task_service_pb2 as pb
 from penstock._rpc import intercept

@@ -15,15 +15,17 @@ import contextlib
 import copy
 import logging
 import math
+import os
 import threading
 from collections import deque
 from typing import Any
 
 from penstock._clock import monotonic
-from penstock._producer.enqueue_request import Requests
+from penstock._options import varint
 from penstock._producer.frames import Answers, Frame, Frames, Part, nobody
+from penstock._proto import task_service_pb2 as pb
 from penstock._rpc import fork, intercept
-from penstock._rpc.calls import Calls
+from penstock._rpc.calls import Calls, Method
 from penstock._rpc.connection import Way
 from penstock._rpc.gevent import start_daemon
 from penstock._rpc.placement import Placement, ask_placement
@@ -31,6 +33,7 @@ from penstock._status import NotTaken, in_doubt
 from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, PermissionDenied, Unavailable
 
 _log = logging.getLogger("penstock")
+ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
 # The broker remembers request ids for 10 minutes. Later it would store a repeated message once more.
 SEND_AGAIN = 540.0
 # So many messages can be under way without a thread that waits for one of its tasks.
@@ -83,7 +86,6 @@ class _Mixed(Exception):
 class Enqueuer:
     def __init__(self, calls: Calls, in_flight_bytes: int) -> None:
         self._calls = calls
-        self._requests = Requests(calls)
         self.in_flight_bytes = in_flight_bytes
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
@@ -231,17 +233,18 @@ class Enqueuer:
         """Blocks until the frame is answered, or a caller in it has waited for long enough."""
         sent_before = frame.request is not None
         if frame.request is None:
-            frame.method, frame.request = self._requests.write(frame)
+            request_id = os.urandom(16).hex().encode()
+            frame.request = b"".join([b"\n", varint(len(request_id)), request_id, *[part.data for part in frame.parts]])
             frame.last = monotonic() + SEND_AGAIN
         deadline = min(frame.deadline, frame.last)
         answer: Any
         try:
             answer = self._calls.ask(
-                frame.method,
+                ENQUEUE_MANY,
                 frame.request,
                 deadline,
                 lambda error: self._gives_up(frame, error),
-                lambda error, way: self._on_failure(frame, error, way),
+                lambda error, way: self._check_partitions(frame, error, way),
             )
         except _Mixed:
             with self._lock:
@@ -330,9 +333,8 @@ class Enqueuer:
 
     # Partitions.
 
-    def _on_failure(self, frame: Frame, error: Error, way: Way) -> None:
-        """After a failed attempt. Raises _Mixed."""
-        self._requests.on_failure()
+    def _check_partitions(self, frame: Frame, error: Error, way: Way) -> None:
+        """After an attempt has failed. Raises _Mixed."""
         if _may_lack_leader(error, way) and not self._placement.text:
             self._wonder(way)
         elif _is_of_later_queue(error) and not self._is_mixed(frame):

@@ -20,7 +20,6 @@ from penstock.errors import Error
 
 if TYPE_CHECKING:
     from penstock._files.inputs import Inputs
-    from penstock._rpc.calls import Method
 
 # A message is full at this size; a larger call travels alone.
 _BYTES = 1 << 20
@@ -65,21 +64,19 @@ class Part:
 class Frame:
     """One message."""
 
-    __slots__ = ("count", "last", "method", "owner", "parts", "request", "size")
+    __slots__ = ("count", "last", "owner", "parts", "request", "size")
 
     def __init__(self, owner: Frames) -> None:
         self.owner = owner
         self.parts: list[Part] = []
         self.size = 0
         self.count = 0
-        self.method: Method[Any]  # set with the request
         self.request: bytes | None = None  # as it was sent: a repetition is the same, byte for byte
         self.last = 0.0  # when it may be sent for the last time
 
     @property
     def deadline(self) -> float:
-        parts = self.parts
-        return parts[0].deadline if len(parts) == 1 else min(part.deadline for part in parts)
+        return min(part.deadline for part in self.parts)
 
 
 Answers = list[tuple[Callable[[Any], None], Any]]

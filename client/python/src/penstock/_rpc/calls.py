@@ -21,8 +21,6 @@ from penstock._clock import monotonic
 from penstock._rpc import backoff, fork, intercept, protocol, token
 from penstock._rpc.connection import Connection, Way
 from penstock._rpc.gevent import start_daemon
-from penstock._rpc.link import Link
-from penstock._rpc.token import Metadata
 from penstock._status import TokenExpired, WrongPort, in_doubt, is_not_taken, is_refused_for_now
 from penstock.errors import (
     Cancelled,
@@ -54,10 +52,6 @@ class Method[Response]:
         self.path = path
         self.parse: Callable[[bytes], Response] = response.FromString  # type: ignore[attr-defined]
         self.once = once
-
-    def call(self, link: Link, request: bytes, timeout: float, metadata: Metadata | None) -> tuple[bytes | None, Any]:
-        """One blocking attempt, like `Transport.call`."""
-        return link.transport.call(self.path, request, timeout, metadata)
 
 
 class Calls:
@@ -98,12 +92,9 @@ class Calls:
                 started = monotonic()
                 timeout = max(deadline - started, 0.001)
                 checking = not connection.protocol_checked
-                metadata = connection.token.metadata()
+                path, body = (protocol.PATH, b"") if checking else (method.path, request)
                 with way.link:
-                    if checking:
-                        response, made = way.link.transport.call(protocol.PATH, b"", timeout, metadata)
-                    else:
-                        response, made = method.call(way.link, request, timeout, metadata)
+                    response, made = way.link.transport.call(path, body, timeout, connection.token.metadata())
             except grpc.RpcError as failure:
                 error = connection.failed(way, failure, started)
                 del failure

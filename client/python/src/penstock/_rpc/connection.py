@@ -100,11 +100,6 @@ class Connection:
             way = self._way = Way(turn, self._link_to(turn.address))
             return way
 
-    @property
-    def pools_streams(self) -> bool:
-        """Whether the channel of the last call can reuse streams."""
-        return (way := self._way) is not None and way.link.stream_pool is not None
-
     def link_to(self, address: str) -> Link:
         """For a call to a particular address. Raises like `way`."""
         with self._lock:
@@ -210,13 +205,10 @@ class Connection:
         way.link.drain()
 
     def succeeded(self, way: Way, call: Any) -> None:
-        """Takes note of a finished unary call, and of the leader hint that it has if a follower forwarded it.
-
-        `call` is None after a response on a stream.
-        """
+        """Takes note of a finished unary call, and of the leader hint that it has if a follower forwarded it."""
         self.is_away = False
         way.link.heard()
-        for key, value in (call and call.trailing_metadata()) or ():
+        for key, value in call.trailing_metadata() or ():
             if key == "penstock-leader":
                 with self._lock:
                     self._route.follow_hint(way.turn, value, monotonic())

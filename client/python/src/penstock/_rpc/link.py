@@ -19,7 +19,6 @@ import grpc
 from penstock import _timer
 from penstock._clock import GrpcTimeout, monotonic, wall_time
 from penstock._rpc import fork
-from penstock._rpc.stream_pool import StreamPool
 from penstock._rpc.transport import direct
 from penstock._rpc.transport.standard import Transport
 
@@ -54,7 +53,6 @@ class Link:
         self._open_channel = open_channel
         self._channel = open_channel()
         self.transport = (direct.DirectTransport if direct.supports(self._channel) else Transport)(self._channel)
-        self.stream_pool = StreamPool(self.transport) if isinstance(self.transport, direct.DirectTransport) else None
         self._may_move = dns_name and not in_cluster
         self._period = _TICK if in_cluster or dns_name else _STANDALONE_SILENCE / _LEAVE_AFTER
         self._leave_after = _LEAVE_AFTER if in_cluster else _STANDALONE_SILENCE / self._period
@@ -186,8 +184,6 @@ class Link:
             self.transport.detach()
         if fork.in_uwsgi_master():  # a thread that waits for the GIL during the fork would block the child
             _timer.cancel(self._tick)
-        if self.stream_pool is not None:
-            self.stream_pool.close()
         for channel in channels:
             if channel is not None:
                 channel.close()

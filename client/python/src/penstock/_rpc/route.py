@@ -16,7 +16,7 @@ _STREAK_GAP = 3.0
 _REDIRECT_COOLDOWN = 2.0
 _HINT_COOLDOWN = 30.0
 _RESOLVE_INTERVAL = 1.0
-FORWARD = (("penstock-forward", "1"),)
+_FORWARD = (("penstock-forward", "1"),)
 _DNS_NAME = re.compile(r"(dns:(//[^/]*/)?)?(?!localhost:|unix:|[0-9.]+:)[^:/\[]+:[0-9]+")
 _HOST_AND_PORT = re.compile(r"(\[[^\]\s]+\]|[^:/\s]+):[0-9]{1,5}")
 
@@ -109,12 +109,12 @@ class Route:
         if turn.forward:
             self._forward_failed = turn.number
         # A broker that names the address just called advertises its load balancer.
-        forward: tuple[tuple[str, str], ...] = FORWARD if self._behind_balancer or leader == turn.address else ()
+        forward: tuple[tuple[str, str], ...] = _FORWARD if self._behind_balancer or leader == turn.address else ()
         if turn.redirected and leader is None:
             self._unreachable = (turn.address, now)
             # With several addresses, streams must still reach a new leader directly.
             self._behind_balancer = len(self.addresses) == 1
-            forward = FORWARD if self._behind_balancer else (*FORWARD, ("penstock-unreachable", turn.address))
+            forward = _FORWARD if self._behind_balancer else (*_FORWARD, ("penstock-unreachable", turn.address))
         # A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
         if leader and leader != turn.address and self._may_jump(leader, now):
             self.turn = Turn(turn.number + 1, leader, redirected=True)

@@ -9,7 +9,7 @@ import os
 import threading
 
 from penstock._clock import monotonic
-from penstock._producer.enqueue_request import ENQUEUE_MANY
+from penstock._producer.enqueue import ENQUEUE_MANY
 from penstock._proto import task_service_pb2 as pb
 from penstock._rpc import fork, intercept
 from penstock._rpc.calls import Calls

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from penstock._clock import monotonic, wall_time
-from penstock._producer.enqueue_request import ENQUEUE_MANY
+from penstock._producer.enqueue import ENQUEUE_MANY
 from penstock._producer.frames import Part
 from penstock._proto import task_service_pb2 as pb
 from penstock._rpc import intercept

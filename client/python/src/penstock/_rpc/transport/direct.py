@@ -89,9 +89,6 @@ class DirectTransport(Transport):
     def duplex(self, path: str, first: bytes, metadata: Metadata, on_written: Callable[[], None]) -> Duplex:
         return _Duplex(self._require_channel()._channel, path, first, metadata, on_written)
 
-    def lockstep(self, path: str, metadata: Metadata) -> Lockstep:
-        return Lockstep(self._require_channel()._channel, path, metadata)
-
 
 def _create_call(channel: Any, path: str, deadline: float | None, metadata: Metadata | None, batches: Any) -> Any:
     flags = _cygrpc.PropagationConstants.GRPC_PROPAGATE_DEFAULTS
@@ -155,54 +152,6 @@ class _Future(_UnaryCall):
 
     def cancel(self) -> None:
         self._call.cancel(*_CANCELLED)
-
-
-class Lockstep:
-    """A bidirectional stream with one response for each request. The caller polls for it, so it needs no thread.
-
-    One thread uses it at a time, but any thread may call `time_out`.
-    """
-
-    def __init__(self, channel: Any, path: str, metadata: Metadata) -> None:
-        self._status = _cygrpc.ReceiveStatusOnClientOperation(_NO_FLAGS)
-        operations = (
-            _cygrpc.SendInitialMetadataOperation(metadata, _NO_FLAGS),
-            _cygrpc.ReceiveInitialMetadataOperation(_NO_FLAGS),
-            self._status,
-        )
-        self._call = _create_call(channel, path, None, metadata, ((operations, self._status),))
-
-    @property
-    def ended(self) -> bool:
-        return self._call is None
-
-    def call(self, request: bytes) -> bytes:
-        """Raises grpc.RpcError if the stream ends without a response."""
-        call, response = self._call, _cygrpc.ReceiveMessageOperation(_NO_FLAGS)
-        try:
-            call.operate((_cygrpc.SendMessageOperation(request, _NO_FLAGS), response), None)
-            has_status = call.next_event().tag is self._status
-            if has_status or response.message() is None:
-                call.next_event()  # the other batch
-                self._call = None
-        except BaseException:  # Ctrl-C. cygrpc may have freed the call, so it must not be polled again
-            self._call = None
-            call.cancel(*_CANCELLED)
-            raise
-        message: bytes | None = response.message()
-        if message is None:
-            raise _Failure(self._status)
-        return message
-
-    def time_out(self) -> None:
-        if (call := self._call) is not None:
-            call.cancel(grpc.StatusCode.DEADLINE_EXCEEDED.value[0], "Deadline Exceeded")
-
-    def close(self) -> None:
-        call, self._call = self._call, None
-        if call is not None:
-            call.cancel(*_CANCELLED)
-            call.next_event()
 
 
 class _Duplex:
