@@ -89,7 +89,9 @@ void Audit::ReadSummaries() {
   Each(Family::kIndex, 'b', [&](std::string_view key, std::string_view value) {
     absl::StatusOr<BlockSummary> summary = BlockSummary::Parse(Open(key, value, "block summary"));
     Need(summary.status(), "block summary");
-    if (summary.ok()) summaries_.emplace(summary->last(), *std::move(summary));
+    if (!summary.ok()) return;
+    const TaskId last = summary->last();
+    summaries_.emplace(last, *std::move(summary));
   });
 }
 
