@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_CACHE_BLOCK_CACHE_H_
 
 #include <algorithm>
+#include <cstdint>
 #include <deque>
 #include <list>
 #include <memory>

@@ -9,6 +9,6 @@ penstock_test(test_broker_test
 if(NOT PENSTOCK_SANITIZE AND PENSTOCK_BUILD_PROGRAMS)
   penstock_test(allocator_test
     SOURCES allocator_test.cc ${PROJECT_SOURCE_DIR}/broker/allocator.cc
-    DEPENDS PkgConfig::PENSTOCK_JEMALLOC
+    DEPENDS absl::status PkgConfig::PENSTOCK_JEMALLOC
     TIMEOUT 120)
 endif()

@@ -1,5 +1,7 @@
 // This program is linked as the broker is: with broker/allocator.cc and jemalloc.
 
+#include "broker/allocator.h"
+
 #include <jemalloc/jemalloc.h>
 #include <sys/mman.h>
 
@@ -125,6 +127,21 @@ TEST(AllocatorTest, AThreadThatHasNeverAllocatedCanFree) {
   }).join();
 
   EXPECT_EQ(allocated_pieces(), before - pieces.size());
+}
+
+TEST(AllocatorTest, ASmallMemoryLimitReturnsFreedMemorySooner) {
+  const auto decay_ms = [](const char* name) {
+    ssize_t value = 0;
+    size_t size = sizeof(value);
+    EXPECT_EQ(mallctl(name, &value, &size, nullptr, 0), 0);
+    return value;
+  };
+  ASSERT_TRUE(FitAllocatorTo(uint64_t{512} << 20).ok());
+  EXPECT_EQ(decay_ms("arena.0.dirty_decay_ms"), 2000);
+
+  ASSERT_TRUE(FitAllocatorTo(uint64_t{256} << 20).ok());
+  EXPECT_EQ(decay_ms("arena.0.dirty_decay_ms"), 200);
+  EXPECT_EQ(decay_ms("arenas.dirty_decay_ms"), 200) << "for arenas that are created later";
 }
 
 }  // namespace
