@@ -90,7 +90,7 @@ void Audit::ReadSummaries() {
     absl::StatusOr<BlockSummary> summary = BlockSummary::Parse(Open(key, value, "block summary"));
     Need(summary.status(), "block summary");
     if (!summary.ok()) return;
-    const TaskId last = summary->last();
+    const uint64_t last = summary->last();
     summaries_.emplace(last, *std::move(summary));
   });
 }
