@@ -115,7 +115,7 @@ penstock_install_doc(cli FILES deploy/README.md deploy/broker.yaml deploy/worker
 penstock_install_doc(cli DIRECTORY deploy/helm deploy/load-balancers DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 penstock_install_doc(cli DIRECTORY deploy/compose deploy/monitoring DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 foreach(folder broker client broker/api broker/api/outbound broker/cluster broker/compaction broker/core broker/core/cache broker/core/conditions broker/core/dead_hooks broker/core/erasure broker/core/files broker/core/quota broker/core/usage broker/core/flows broker/core/lookup broker/core/output broker/core/pull broker/core/releases broker/core/result_cache broker/core/send_budget broker/core/timeouts broker/core/uids broker/storage client/python client/typescript client/go tests tests/reliability/checker tests/languages tests/reliability/mutations
-               tests/reliability/soak tests/features/replay tests/bench tests/bench/processes tests/features/sqs tests/compat tests/simulation/mixed tests/cluster/simulation)
+               tests/reliability/soak tests/features/replay tests/bench tests/bench/features tests/bench/processes tests/features/sqs tests/compat tests/simulation/mixed tests/cluster/simulation)
   penstock_install_doc(cli FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder})
 endforeach()
 file(GLOB library_pages RELATIVE ${PROJECT_SOURCE_DIR} client/docs/*.md client/*/docs/*.md client/*/examples/*/README.md)
