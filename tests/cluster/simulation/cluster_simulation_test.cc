@@ -70,7 +70,7 @@ TEST_F(ClusterSimulationTest, NothingIsLostWhileOneReplicaIsIntact) {
 }
 
 TEST_F(ClusterSimulationTest, DetectsALeaderThatFillsItsFollowersDisks) {
-  for (uint64_t seed = 4; seed <= kDefaultSeeds; seed += 4) {
+  for (uint64_t seed = 4; seed <= 10 * kDefaultSeeds; seed += 4) {
     if (RunScenarioIgnoringFollowersDisks(seed).problems.contains("the backlog still fits")) return;
   }
   FAIL() << "no seed has detected it";

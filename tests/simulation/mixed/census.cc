@@ -91,9 +91,22 @@ class CensusReader {
       if (const QueueState* queue = core_.state.FindQueue(finished.queue)) task.queue = queue->name;
       status.Update(ParseRecord(IdentifiersOf(finished), &task.identifiers));
       status.Update(ParseRecord(finished.record, &task.record));
+      if (finished.detached_payload_bytes != 0) {
+        status.Update(AttachPayload(core_.keys.DetachedPayload(Keys::BucketOfHistory(key), finished.task), &task));
+      }
       return status.ok();
     }));
     return status;
+  }
+
+  // A completed task's record has only the start of a large payload.
+  absl::Status AttachPayload(const std::string& key, CensusTask* task) {
+    ASSIGN_OR_RETURN(const std::string rest, ReadDetached(store_, key));
+    v1::TaskSpec spec;
+    RETURN_IF_ERROR(ParseRecord(task->record.input(), &spec));
+    *spec.mutable_payload() += rest;
+    task->record.set_input(spec.SerializeAsString());
+    return absl::OkStatus();
   }
 
   absl::Status AddCacheEntry(std::string_view key, std::string_view value) {

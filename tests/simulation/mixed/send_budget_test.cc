@@ -30,6 +30,7 @@ class SendBudgetTest : public ::testing::Test {
     CoreOptions options;
     options.send_budget_bytes = kBudget;
     options.block_cache_bytes = 1 << 20;
+    options.block_bytes = 1 << 20;  // as in data of format 6
     return options;
   }
 
