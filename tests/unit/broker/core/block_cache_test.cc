@@ -365,12 +365,10 @@ TEST_F(ManyLanesTest, SlotsAreFoundOnEveryShelf) {
 
 TEST_F(ManyLanesTest, AShelfThatIsWrittenInPartIsNotRead) {
   store_.scratch().room = 2 << 20;
-  ShelfOptions without_copies;
-  without_copies.reads_to_copy = UINT32_MAX;
-  BlockCache cache(store_, keys_, state_, 128 << 10, without_copies);
   for (uint32_t slot = 0; slot < 6; ++slot) {
     for (const uint32_t task : {slot, kBlockLanes + slot}) {
-      ASSERT_EQ((*cache.LoadSlot(BlockOf(task), slot))->spec(slot), SpecOf(task));
+      const LaneEntry entry(EntryOf(task).lane, EntryOf(task).lane_key(), slot);
+      ASSERT_EQ((*small_.LoadEntry(BlockOf(task), entry))->spec(slot), SpecOf(task));
     }
   }
   EXPECT_GT(store_.scans(), 0u);
