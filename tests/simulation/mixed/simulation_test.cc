@@ -113,6 +113,7 @@ TEST_F(MixedSimulationTest, InCluster) {
   for (const cluster_sim::RecordKind& kind : cluster_sim::kRecordKinds) {
     if (kind.name == "output garbage") continue;  // lasts for one commit here, and only a recovery reads it
     if (kind.name == "file garbage" || kind.name == "file chunk") continue;  // the same; only the API reads chunks
+    if (kind.name == "outline") continue;                                    // the core only writes and deletes it
     if (kind.writer == cluster_sim::Writer::kMixed) required.push_back(fmt::format("failed reads: {}", kind.name));
   }
   RunSeeds(RunInCluster, 50, required);
