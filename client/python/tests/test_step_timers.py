@@ -19,6 +19,9 @@ from penstock.testing import TestBroker, TestQueue
 from test_step_replay import blocked_at, resume, start, states, tasks
 from worker_support import PATIENCE, death_of
 
+# As any short timeout can be on a busy machine.
+PASSED_AT_ONCE = 1e-9
+
 
 @pytest.fixture
 def worker(penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch) -> Worker:
@@ -59,17 +62,18 @@ async def count_timeouts(context: Context, form: str, limit: int, seconds: float
         count += 1
 
 
+@pytest.mark.parametrize("seconds", [0.001, PASSED_AT_ONCE])
 @pytest.mark.parametrize("loop", [asyncio, uvloop])
 @pytest.mark.parametrize("form", RACES)
 def test_a_timer_that_has_beaten_a_step_wins_again_at_once(
-    form: str, loop: Any, worker: Worker, monkeypatch: pytest.MonkeyPatch
+    form: str, loop: Any, seconds: float, worker: Worker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(asyncio, "new_event_loop", loop.new_event_loop)
     counts: list[int] = []
 
     @worker.task("t")
     async def handler(context: Context) -> None:
-        counts.append(await count_timeouts(context, form, 3, 3600 if counts else 0.001))
+        counts.append(await count_timeouts(context, form, 3, 3600 if counts else seconds))
         await context.astep.wait_for_signal("go")
 
     with worker:
@@ -98,9 +102,10 @@ def test_a_long_record_of_timers_is_read_separately(worker: Worker) -> None:
     assert turns == [40, 40]
 
 
+@pytest.mark.parametrize("in_replay", [0.001, PASSED_AT_ONCE])
 @pytest.mark.parametrize("form", [*RACES, "timeout"])
 def test_a_timer_that_has_lost_cannot_win_in_a_slow_replay(
-    form: str, worker: Worker, monkeypatch: pytest.MonkeyPatch
+    form: str, in_replay: float, worker: Worker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     transmit, on_timer, in_time = Journal._transmit, Scheduler.on_timer, list[bool]()
     delayed: list[Callable[[], None]] = []
@@ -117,7 +122,7 @@ def test_a_timer_that_has_lost_cannot_win_in_a_slow_replay(
 
     @worker.task("t")
     async def handler(context: Context) -> None:
-        fast, seconds = asyncio.create_task(context.astep.run("fast", int)), 0.001 if in_time else 3600
+        fast, seconds = asyncio.create_task(context.astep.run("fast", int)), in_replay if in_time else 3600
         await (asyncio.wait_for(fast, seconds) if form == "timeout" else RACES[form](fast, seconds))
         in_time.append(fast.done())
         await context.astep.wait_for_signal("go")

@@ -32,6 +32,8 @@ _TIMERS: dict[object, TimerKind] = {
 # The base of asyncio's locks, semaphores, events, conditions and queues. They call `_get_loop` only in order to block.
 _Primitive: Any = asyncio.mixins._LoopBoundMixin
 _get_loop = _Primitive._get_loop
+_Timeout: Any = asyncio.Timeout
+_reschedule = _Timeout.reschedule
 
 _lock = threading.Lock()
 _hooks: weakref.WeakKeyDictionary[Loop, _Hooks] = weakref.WeakKeyDictionary()
@@ -97,6 +99,39 @@ def _ring(context: Context, timer: Timer) -> None:
         timer.fire()
 
 
+def _timing(loop: Loop, schedule: Callable[..., asyncio.Handle], is_relative: bool) -> Callable[..., asyncio.Handle]:
+    def schedule_and_record(when: float, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
+        kind = _TIMERS.get(getattr(callback, "__module__", None))
+        if (
+            kind is None
+            or (caller := _calling_handler(loop)) is None
+            or (kind == "sleep" and caller._branches is None)  # no task can call a step meanwhile
+            or (branches := branches_of(caller)) is None
+            or (task := asyncio.current_task(loop)) not in branches.live
+        ):
+            return schedule(when, callback, *args, context=context)
+        delay, branch = when if is_relative else when - loop.time(), branches.live[task]
+        timer = Timer(kind, task, delay, next(branches.serials), callback, args)
+        timer.handle = schedule(when, _ring, caller, timer, context=context)
+        branch.timers = [*branch.pending_timers(), timer]
+        return timer.handle
+
+    return schedule_and_record
+
+
+def _reschedule_and_record(scope: Any, when: float | None) -> None:
+    """A timeout that has passed by the time it starts uses `call_soon`, but may be a timer in another run."""
+    _reschedule(scope, when)
+    loop, handle = asyncio.get_running_loop(), scope._timeout_handler
+    if when is None or when > loop.time() or (caller := _calling_handler(loop)) is None:
+        return
+    branch = (branches := branches_of(caller)) and branches.current()
+    if branch and not any(timer.handle is handle for timer in branch.timers):
+        handle.cancel()
+        record = _timing(loop, lambda _, *call, context: loop.call_soon(*call, context=context), is_relative=True)
+        scope._timeout_handler = record(0, scope._on_timeout)
+
+
 class _Hooks:
     def __init__(self, loop: Loop, guard_exit: bool) -> None:
         self.users = 0
@@ -109,7 +144,7 @@ class _Hooks:
         self.undo.callback(_override(loop, "run_in_executor", self._call_on_thread))
         # The standard loop implements `call_later` with `call_at`.
         for name in ("call_at",) if isinstance(loop, asyncio.BaseEventLoop) else ("call_at", "call_later"):
-            self.undo.callback(_override(loop, name, self._timing(getattr(loop, name), name == "call_later")))
+            self.undo.callback(_override(loop, name, _timing(loop, getattr(loop, name), name == "call_later")))
 
     def _create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
         if running.get() is None or not asyncio.iscoroutine(coro):
@@ -128,27 +163,6 @@ class _Hooks:
             unrecorded.add_done_callback(lambda _: coro.close())
         return task
 
-    def _timing(self, schedule: Callable[..., asyncio.Handle], is_relative: bool) -> Callable[..., asyncio.Handle]:
-        loop = self._loop
-
-        def schedule_and_record(when: float, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
-            kind = _TIMERS.get(getattr(callback, "__module__", None))
-            if (
-                kind is None
-                or (caller := _calling_handler(loop)) is None
-                or (kind == "sleep" and caller._branches is None)  # no task can call a step meanwhile
-                or (branches := branches_of(caller)) is None
-                or (task := asyncio.current_task(loop)) not in branches.live
-            ):
-                return schedule(when, callback, *args, context=context)
-            delay, branch = when if is_relative else when - loop.time(), branches.live[task]
-            timer = Timer(kind, task, delay, next(branches.serials), callback, args)
-            timer.handle = schedule(when, _ring, caller, timer, context=context)
-            branch.timers = [*branch.pending_timers(), timer]
-            return timer.handle
-
-        return schedule_and_record
-
     def _call_on_thread(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         future = self._run_in_executor(executor, func, *args)
         caller = _calling_handler(self._loop)
@@ -166,12 +180,12 @@ def install(loop: Loop, *, guard_exit: bool = False) -> Callable[[], None]:
             if not hooks.users:
                 _hooks.pop(loop).undo.close()
             if not _hooks:
-                _Primitive._get_loop = _get_loop
+                _Primitive._get_loop, _Timeout.reschedule = _get_loop, _reschedule
 
     with _lock:
         hooks = _hooks[loop] = _hooks.get(loop) or _Hooks(loop, guard_exit)
         hooks.users += 1
-        _Primitive._get_loop = _get_recording_loop
+        _Primitive._get_loop, _Timeout.reschedule = _get_recording_loop, _reschedule_and_record
     return uninstall
 
 
