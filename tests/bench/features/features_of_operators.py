@@ -278,6 +278,11 @@ manage("Throttle", "update", lambda name: {"name": name, "max_running": 7}, max_
 manage("Throttle", "reset")
 
 
+def _worker_names(t: Trial, token: str = "") -> list[str]:
+    page = t.admin.call("ListWorkers", page_size=1000, page_token=token)
+    return find(page, "name") + (_worker_names(t, token) if (token := page.get("nextPageToken")) else [])
+
+
 @feature("drain a worker")
 def _(t: Trial) -> None:
     queue, server = t.queue(), t.site.server
@@ -286,7 +291,7 @@ def _(t: Trial) -> None:
     config.write_text(encode({"broker": server.endpoint, "name": queue, "queues": [queue], "handlers": handlers}))
     with subprocess.Popen([server.programs / "penstock-worker", "--config", config, "--log.level=error"]) as worker:
         try:
-            until("the worker connects", lambda: queue in find(t.admin.call("ListWorkers", page_size=1000), "name"))
+            until("the worker connects", lambda: queue in _worker_names(t))
             t.each("DrainWorker", [{"worker": queue}])
             require(worker.wait(LIMIT) == 0, "the worker has failed")
         finally:

@@ -89,7 +89,7 @@ def start(interface: str, programs: Path, templates: dict[str, Template]) -> Ite
 
 
 def attempt(feature: Feature, site: Site, via: Interface, size: float, settles: bool = True) -> Usage:
-    with closing(Trial(site, via, size, settles)) as trial:
+    with closing(Trial(site, via, size, settles, feature.once)) as trial:
         feature.run(trial)
     assert trial.usage, f"{feature.name} has timed nothing"
     return trial.usage

@@ -49,12 +49,19 @@ class Server:
             programs=programs,
         )
         self.endpoint = f"127.0.0.1:{self.process.grpc_port}"
+        self._background = [each for each in Path(f"/proc/{self.process.pid}/task").iterdir() if _is_rocksdb(each)]
 
-    def usage(self, client_seconds: float | None) -> Usage:
-        io = dict(line.split(": ") for line in Path(f"/proc/{self.process.pid}/io").read_text().splitlines())
+    def usage(self, client_seconds: float | None, with_background: bool) -> Usage:
+        """RocksDB flushes and compacts what earlier operations have written, so its threads rarely count."""
+        process = Path(f"/proc/{self.process.pid}")
+        cpu, (read, written) = process_cpu(self.process.pid), _io(process)
+        for thread in () if with_background else self._background:
+            thread_read, thread_written = _io(thread)
+            cpu -= int((thread / "schedstat").read_text().split()[0]) / 1e9
+            read, written = read - thread_read, written - thread_written
         wire = Path("/proc/net/dev").read_text().partition(" lo:")[2].split()[0]
         client = None if client_seconds is None else client_seconds * 1e6
-        return Usage(process_cpu(self.process.pid) * 1e6, client, int(io["rchar"]), int(io["wchar"]), int(wire))
+        return Usage(cpu * 1e6, client, read, written, int(wire))
 
     def settle(self, seconds: float = 0.005) -> None:
         """Waits until the broker has been idle for that long, so that deferred work counts for what caused it."""
@@ -74,6 +81,18 @@ class Server:
             code = self.process.stop()
         if code != 0:
             raise RuntimeError(f"the broker exited with code {code}:\n{self.process.log()}")
+
+
+def _io(process: Path) -> tuple[int, int]:
+    counters = dict(line.split(": ") for line in (process / "io").read_text().splitlines())
+    return int(counters["rchar"]), int(counters["wchar"])
+
+
+def _is_rocksdb(thread: Path) -> bool:
+    try:
+        return (thread / "comm").read_text().startswith("rocksdb:")
+    except FileNotFoundError, ProcessLookupError:
+        return False
 
 
 def _is_busy(thread: Path) -> bool:

@@ -65,13 +65,15 @@ class Site:
 class Trial:
     """`calls` is how often to make a call, `reads` the same for a long read, and `items` the tasks in one call."""
 
-    def __init__(self, site: Site, via: Interface, size: float, settles: bool = True) -> None:
+    def __init__(
+        self, site: Site, via: Interface, size: float, settles: bool = True, whole_store: bool = False
+    ) -> None:
         self.site, self.admin, self.via = site, site.admin, via
         self.calls = max(1, round(via.usual_calls * size))
         self.reads = max(1, self.calls // 6)
         self.items = max(2, round(100 * size))
         self.usage: Usage | None = None
-        self._settles = settles
+        self._settles, self._whole_store = settles, whole_store
         self._cleanups: list[tuple[str, Json]] = []
 
     def only[T: Interface](self, kind: type[T]) -> T:
@@ -84,11 +86,11 @@ class Trial:
         server = self.site.server
         if self._settles:
             server.settle()
-        start = server.usage(self.via.client_cpu())
+        start = server.usage(self.via.client_cpu(), self._whole_store)
         yield
         if self._settles:
             server.settle()
-        self.usage = server.usage(self.via.client_cpu()).since(start, operations)
+        self.usage = server.usage(self.via.client_cpu(), self._whole_store).since(start, operations)
 
     def each(self, method: str, requests: Sequence[Json], /, **expected: Any) -> None:
         """Times one call for each request, and checks the responses."""
