@@ -58,6 +58,7 @@ penstock_library(penstock_core
     state/state_codec.cc
     cache/young_keys.cc
     tasks/admission.cc
+    tasks/changed_spec.cc
     tasks/backoff.cc
     tasks/enqueuer.cc
     tasks/janitor.cc

@@ -844,6 +844,7 @@ CoreNow BrokerCore::next_deadline() const {
 
 void BrokerCore::StopDispatch() {
   parts_->dispatcher.Stop();
+  parts_->context.summaries.StopLingering();
   StopHolding();
 }
 

@@ -23,6 +23,7 @@
 #include "broker/model/throttle.h"
 #include "broker/model/types.h"
 #include "broker/storage/history.h"
+#include "broker/storage/task_block.h"
 #include "common/log_message.h"
 
 namespace penstock::broker {
@@ -47,6 +48,7 @@ struct TaskSnapshot {
   };
   Place place = Place::kStore;
   std::vector<HistoryAddress> finishes;
+  std::weak_ptr<const TaskBlock> block;  // or a part with the task, while the core caches it; saves a second read
   // Running, and in watch events:
   State state = State::kAvailable;
   uint32_t attempt = 0;

@@ -56,7 +56,7 @@ struct CoreOptions {
   // These bound what is read to use one task.
   size_t block_bytes = 64 << 10;            // a larger task has a block of its own
   size_t history_record_bytes = 8 << 10;    // a record is closed when it has this much
-  size_t history_value_bytes = 2 << 10;     // a larger result or input has a key of its own
+  size_t history_value_bytes = 2 << 10;     // a larger result, input or changed spec has a key of its own
   size_t summary_blocks = 256;              // at most BlockSummary::kBlocksMax
   size_t checkpoint_bytes = 8 << 20;        // of deltas, before the next checkpoint
   size_t checkpoint_piece_bytes = 1 << 20;  // stored in one commit, about

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/storage/differences.h"
 #include "common/coding.h"
 #include "common/status.h"
 
@@ -72,10 +73,10 @@ void HistoryBuilder::Add(const FinishedTask& task, Time commit_time) {
   const bool no_result = task.content_type.empty() && task.result.empty();
   const bool has_detached = (task.detached_result_bytes | task.detached_payload_bytes) != 0;
   char head[4 * kVarintBytesMax + 1];
-  char* end = WriteVarint(head, ZigZag(static_cast<int64_t>(task.task.value() - last_.task.value())));
-  end = WriteVarint(end, ZigZag(static_cast<int64_t>(task.token.value() - last_.token.value())));
-  end = WriteVarint(end, ZigZag(task.create_time - last_.create_time));
-  end = WriteVarint(end, ZigZag(task.start_time - last_.start_time));
+  char* end = WriteDifference(head, task.task.value(), last_.task.value());
+  end = WriteDifference(end, task.token.value(), last_.token.value());
+  end = WriteDifference(end, task.create_time, last_.create_time);
+  end = WriteDifference(end, task.start_time, last_.start_time);
   *end++ = static_cast<char>((as_before ? kAsBefore : 0) | (no_result ? kNoResult : 0) |
                              (task.record.empty() ? 0 : kHasRecord) | (task.identifiers.empty() ? 0 : kHasIdentifiers) |
                              (has_detached ? kHasDetached : 0));

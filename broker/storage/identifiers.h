@@ -14,23 +14,22 @@
 
 namespace penstock::broker {
 
-// A quick test of a serialized TaskSpec, for the path of every task. False if it has only a queue, type, payload and
-// content type.
-inline bool MayHaveIdentifiers(std::string_view spec) {
+// Skips the queue, type, payload and content type at the start of a serialized TaskSpec, for the path of every task.
+inline std::string_view AfterPlainFields(std::string_view spec) {
   const auto byte = [spec](size_t at) -> size_t { return static_cast<uint8_t>(spec.data()[at]); };
   for (size_t at = 0; at + 2 < spec.size();) {
     // The tags of these four fields are 0x0a, 0x12, 0x1a and 0x22.
-    if (((byte(at) - 0x0a) & ~size_t{0x18}) != 0) return true;
+    if (((byte(at) - 0x0a) & ~size_t{0x18}) != 0) return spec.substr(at);
     size_t size = byte(at + 1);
-    at += 2;
     if (size >= 0x80) {
-      if (byte(at) >= 0x80) return true;
-      size += (byte(at++) - 1) << 7;
+      if (byte(at + 2) >= 0x80) return spec.substr(at);
+      size += 1 + ((byte(at + 2) - 1) << 7);
     }
-    at += size;
+    at += 2 + size;
   }
-  return false;
+  return {};
 }
+inline bool MayHaveIdentifiers(std::string_view spec) { return !AfterPlainFields(spec).empty(); }
 
 // Appends the identifiers of a serialized TaskSpec without parsing it. If the task lost its unique key in a move or by
 // dead-lettering, they include the former key.

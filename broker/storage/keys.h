@@ -86,6 +86,7 @@ class Keys {
   std::string Retention(Time forget, TaskId task) const { return Make('R', forget, task.value()); }
   std::string Finishes(BlockId block) const { return Make('F', block.value()); }
   std::string Outline(BlockId block) const { return Make('o', block.value()); }
+  std::string LargeSpec(TaskId task) const { return Make('p', task.value()); }
   std::string Summary(BlockId last) const { return Make('b', last.value()); }
   std::string Producers(BlockId block) const { return Make('P', block.value()); }
   std::string Relation(TaskId owner, TaskId first) const { return Make('L', owner.value(), first.value()); }

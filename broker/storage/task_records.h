@@ -4,14 +4,17 @@
 // What stands in records of its own beside a task's block: its attempts, and what it is since it was changed.
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
 #include "broker/storage/store.h"
 #include "broker/storage/task_block.h"
+#include "common/status.h"
 
 namespace penstock::broker {
 
@@ -39,6 +42,28 @@ struct ChangedTask {
 };
 
 records::SpecRecord MakeSpecRecord(const SlotExtras& extras, std::string_view spec, uint64_t group);
+
+// Completes a record that has only a preview of its payload. `Reader` is a StoreReader or a CommitBuilder.
+template <class Reader>
+absl::Status AttachLargeSpec(const Reader& reader, const Keys& keys, TaskId task, records::SpecRecord* record) {
+  if (record->omitted_payload_bytes() == 0) return absl::OkStatus();
+  const std::string key = keys.LargeSpec(task);
+  const absl::StatusOr<std::string> value = reader.Get(Family::kIndex, key);
+  if (absl::IsNotFound(value.status())) return absl::DataLossError("the payload of its updated spec is missing");
+  RETURN_IF_ERROR(value.status());
+  ASSIGN_OR_RETURN(const std::string_view spec, OpenValue(key, *value));
+  record->set_spec(spec.data(), spec.size());
+  record->clear_omitted_payload_bytes();
+  return absl::OkStatus();
+}
+
+// With the whole payload.
+template <class Reader>
+absl::StatusOr<records::SpecRecord> ReadSpecRecord(const Reader& reader, const Keys& keys, TaskId task) {
+  ASSIGN_OR_RETURN(records::SpecRecord record, GetRecord<records::SpecRecord>(reader, Family::kTasks, keys.Spec(task)));
+  RETURN_IF_ERROR(AttachLargeSpec(reader, keys, task, &record));
+  return record;
+}
 
 // Whether a task that is now in `queue` has moved to a dead-letter queue, and has not returned.
 inline bool IsDeadLetter(const records::TaskRecord& record, std::string_view queue) {

@@ -30,7 +30,7 @@ void AddRanges(const BlockSummary& summary, BlockRanges* found) {
     if (found->ranges.size() > earlier_ranges && (scan || found->ranges.back().first == block + 1)) {
       found->ranges.back().first = block;
     } else {
-      found->ranges.push_back({block, block, scan});
+      found->ranges.push_back({block, block, scan, /*may_be_empty=*/false});
     }
   }
   found->first = summary.first;

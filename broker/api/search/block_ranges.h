@@ -17,7 +17,8 @@ namespace penstock::broker::search {
 struct BlockRange {
   uint64_t first = 0;
   uint64_t last = 0;
-  bool scan = true;  // false: its blocks are few or large, and are better read one by one
+  bool scan = true;          // false: its blocks are few or large, and are better read one by one
+  bool may_be_empty = true;  // no summary covers it
 };
 
 struct BlockRanges {

@@ -98,9 +98,17 @@ absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const Rece
       parts.unread = parts.finishes.empty();  // otherwise it is deleted, or the core has named it
     }
   } else if (sources.blocks) {
-    RETURN_IF_ERROR(ScanBlocks(
-        reader.store(), Family::kBlocks, keys.Block(BlockId(window.first)), keys.Block(BlockId(last + 1)),
-        [](std::string_view key) { return Decoder(key).Big64(); }, AddBlock, &window));
+    const std::string begin = keys.Block(BlockId(window.first));
+    const std::string end = keys.Block(BlockId(last + 1));
+    // A backward scan reads the neighbors of an empty range. Every restart leaves such a range.
+    bool has_blocks = !range.may_be_empty;
+    const auto note = [&has_blocks](std::string_view, std::string_view) { return !(has_blocks = true); };
+    if (!has_blocks) RETURN_IF_ERROR(reader.store().Scan(Family::kBlocks, begin, end, note));
+    if (has_blocks) {
+      RETURN_IF_ERROR(ScanBlocks(
+          reader.store(), Family::kBlocks, begin, end, [](std::string_view key) { return Decoder(key).Big64(); },
+          AddBlock, &window));
+    }
   }
   window.blocks.erase(window.blocks.upper_bound(window.first), window.blocks.end());
   return window;

@@ -101,6 +101,7 @@ void TaskReader::ShowAttempt(const records::AttemptRecord& record, v1::Attempt* 
 }
 
 absl::Status TaskReader::Read(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out) {
+  core_block_.block = snapshot.block.lock();
   const absl::Status read = ReadParts(snapshot, parts, out);
   if (read.ok() || absl::IsNotFound(read)) return read;
   return Annotate(read, "task " + snapshot.task.ToString());
@@ -288,7 +289,10 @@ absl::Status TaskReader::ShowDeadLetter(const records::TaskRecord& record, const
 }
 
 absl::StatusOr<bool> TaskReader::FillFromBlock(TaskId task, const TaskParts& parts, v1::Task* out) {
-  auto read = Block(BlockId(task.block()), parts.payload);
+  const BlockId id(task.block());
+  const TaskBlock* const loaded = core_block_.block.get();
+  const bool is_loaded = loaded != nullptr && loaded->id() == id && loaded->Knows(task.slot());
+  const absl::StatusOr<const BlockOutline*> read = is_loaded ? &core_block_ : Block(id, parts.payload);
   if (absl::IsNotFound(read.status())) return false;
   RETURN_IF_ERROR(read.status());
   const TaskBlock& block = *(*read)->block;
@@ -335,7 +339,9 @@ absl::Status TaskReader::FillFromChange(TaskId task, const records::TaskRecord& 
   auto changed = GetRecord<records::SpecRecord>(*store_, Family::kTasks, keys_.Spec(task));
   if (absl::IsNotFound(changed.status())) return absl::DataLossError("its updated spec is missing");
   RETURN_IF_ERROR(changed.status());
+  if (parts.payload) RETURN_IF_ERROR(AttachLargeSpec(*store_, keys_, task, &*changed));
   RETURN_IF_ERROR(FillSpec(changed->spec(), parts, out));
+  if (parts.preview) out->set_payload_size(out->payload_size() + changed->omitted_payload_bytes());
   const auto source = out->spec().headers().find(kDeadLetterSourceHeader);
   if (record.handed_out() && source != out->spec().headers().end() && source->second != out->spec().queue())
     out->set_dead_letter_source(source->second);

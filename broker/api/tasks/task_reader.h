@@ -114,6 +114,7 @@ class TaskReader {
   const std::unique_ptr<StoreReader> store_;
   const Keys keys_;
   const ReadingTime time_;
+  BlockOutline core_block_;  // TaskSnapshot::block
   // A list meets the same few again and again.
   BlockOutline last_block_;
   absl::flat_hash_map<QueueId, std::unique_ptr<records::QueueRecord>> queues_;

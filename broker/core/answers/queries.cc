@@ -58,6 +58,7 @@ TaskSnapshot Queries::Snapshot(TaskId task) {
   }
   auto stored = lifecycle_.Load(task);
   if (!stored.ok()) return snapshot;
+  snapshot.block = stored->block;
   if (stored->record && IsFinal(static_cast<State>(stored->record->state()))) {
     snapshot.state = static_cast<State>(stored->record->state());
     return snapshot;

@@ -11,6 +11,7 @@
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/quota/enforce.h"
 #include "broker/core/routes/permissions.h"
+#include "broker/core/tasks/changed_spec.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/slots.h"
 #include "fmt/format.h"
@@ -116,7 +117,7 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   context_.summaries.NoteMove(task, target->id);
   SlotExtras extras;
   extras.terms() = relocated.terms;
-  context_.Put(Family::kTasks, context_.keys.Spec(task), MakeSpecRecord(extras, relocated.spec, place.group));
+  PutChangedSpec(context_, task, MakeSpecRecord(extras, relocated.spec, place.group), stored.changed != nullptr);
   Lane* lane = LaneFor(place.lane, place.group);
   const Time due = FreeDue(stored, *lane, context_.now.wall);
   quarantine::ClearSuspicion(record);

@@ -36,26 +36,29 @@ Meters::Meters(CoreContext& context, Lifecycle& lifecycle, const ThrottleRules& 
       }) {}
 
 Meters::Meter& Meters::At(const MeterKey& key) {
+  if (key == last_key_ && last_meter_ != nullptr) return *last_meter_;
   std::unique_ptr<Meter>& meter = meters_[key];
   if (meter == nullptr) {
     meter = std::make_unique<Meter>();
     meter->load = &loads_[key.throttle];
   }
-  return *meter;
+  last_key_ = key;
+  return *(last_meter_ = meter.get());
 }
 
 Meters::Meter* Meters::Find(const MeterKey& key) {
-  auto found = meters_.find(key);
-  return found == meters_.end() ? nullptr : found->second.get();
+  if (std::exchange(last_key_, key) == key) return last_meter_;
+  const auto found = meters_.find(key);
+  return last_meter_ = found == meters_.end() ? nullptr : found->second.get();
 }
 
 void Meters::DropIfIdle(const MeterKey& key) {
-  auto found = meters_.find(key);
-  if (found == meters_.end() || found->second->running > 0 || !found->second->waiting.empty()) return;
-  if (!found->second->claimant.empty()) return;
-  SetWake(key, *found->second, kNever);
+  Meter* const meter = Find(key);
+  if (meter == nullptr || meter->running > 0 || !meter->waiting.empty() || !meter->claimant.empty()) return;
+  SetWake(key, *meter, kNever);
   opening_.erase(key);
-  meters_.erase(found);
+  meters_.erase(key);
+  last_meter_ = nullptr;
 }
 
 void Meters::SetWake(const MeterKey& key, Meter& meter, Time wake) {
@@ -544,6 +547,7 @@ void Meters::Recount(ThrottleId throttle, bool new_rate) {
     opening_.erase(it->first);
     it = meters_.erase(it);
   }
+  if (last_key_.throttle == throttle) last_meter_ = nullptr;
   loads_.erase(throttle);
   const ThrottleRule* rule = rules_.Find(throttle);
   if (new_rate) {

@@ -300,6 +300,9 @@ class Meters {
   Lifecycle& lifecycle_;
   const ThrottleRules& rules_;
   MeterMap meters_;
+  // The last lookup in meters_, because a task's start and end each repeat theirs.
+  MeterKey last_key_;
+  Meter* last_meter_ = nullptr;
   std::map<ThrottleId, Load> loads_;  // meters know their places
   absl::btree_set<std::pair<Time, MeterKey>> wakes_;
   absl::btree_set<MeterKey> opening_;

@@ -67,16 +67,20 @@ void ThrottleRules::Set(ThrottleId id, const std::string& name, const ThrottleDe
   if (rule->rule.has_capacity()) by_capacity_.insert({rule->rule.capacity(), id});
   rule->rule.circuit_breaker = definition.circuit_breaker;
   matches_.clear();
+  last_match_ = nullptr;
 }
 
 void ThrottleRules::Remove(ThrottleId id) {
   if (const ThrottleRule* rule = Find(id); rule != nullptr) Unindex(*rule);
   rules_.erase(id);
   matches_.clear();
+  last_match_ = nullptr;
 }
 
 absl::Span<const ThrottleRule* const> ThrottleRules::Of(QueueId queue, TypeId type) const {
+  if (last_match_ != nullptr && last_match_->first == std::pair(queue, type)) return last_match_->second;
   auto [found, added] = matches_.try_emplace({queue, type});
+  last_match_ = &*found;
   if (added) {
     const QueueState* state = state_.FindQueue(queue);
     for (const auto& [id, rule] : rules_) {

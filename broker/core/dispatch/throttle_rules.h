@@ -143,7 +143,9 @@ class ThrottleRules {
   size_t with_unit_ = 0;
   absl::btree_set<std::pair<uint64_t, ThrottleId>> by_capacity_;
   absl::btree_map<ThrottleId, std::unique_ptr<Rule>> rules_;
-  mutable absl::flat_hash_map<std::pair<QueueId, TypeId>, std::vector<const ThrottleRule*>> matches_;
+  using Matches = absl::flat_hash_map<std::pair<QueueId, TypeId>, std::vector<const ThrottleRule*>>;
+  mutable Matches matches_;
+  mutable const Matches::value_type* last_match_ = nullptr;
 };
 
 }  // namespace penstock::broker

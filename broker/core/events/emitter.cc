@@ -4,6 +4,7 @@
 #include "broker/core/routes/permissions.h"
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/last_attempt.h"
+#include "broker/storage/task_records.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -14,8 +15,7 @@ namespace {
 absl::StatusOr<v1::TaskSpec> ReadEndedSpec(CoreContext& context, TaskId task, const records::TaskRecord* record) {
   v1::TaskSpec spec;
   if (record != nullptr && record->revision() != 0) {
-    ASSIGN_OR_RETURN(const records::SpecRecord changed,
-                     GetRecord<records::SpecRecord>(context.commit, Family::kTasks, context.keys.Spec(task)));
+    ASSIGN_OR_RETURN(const records::SpecRecord changed, ReadSpecRecord(context.commit, context.keys, task));
     RETURN_IF_ERROR(ParseRecord(changed.spec(), &spec));
   } else {
     ASSIGN_OR_RETURN(const auto block, context.blocks.LoadSlot(BlockId(task.block()), task.slot()));

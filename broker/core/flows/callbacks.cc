@@ -65,14 +65,13 @@ absl::StatusOr<TaskId> StoreCallbackOutcome(Env& env, const FinishCallbackComman
 
 // Does not load the journal of a task that has none. Null if there is no outcome.
 absl::StatusOr<std::unique_ptr<v1::CallbackOutcome>> LoadCallbackOutcome(Env& env, TaskId task) {
-  records::TaskRecord stored;
-  const records::TaskRecord* record = env.context.state.FindRecord(task);
-  if (record == nullptr) {
-    ASSIGN_OR_RETURN(
-        stored, GetRecord<records::TaskRecord>(env.context.commit, Family::kTasks, env.context.keys.TaskRecord(task)));
-    record = &stored;
+  if (const records::TaskRecord* kept = env.context.state.FindRecord(task)) {
+    if (!kept->has_steps()) return nullptr;
+  } else {
+    ASSIGN_OR_RETURN(const auto stored, GetRecord<records::TaskRecord>(env.context.commit, Family::kTasks,
+                                                                       env.context.keys.TaskRecord(task)));
+    if (!stored.has_steps()) return nullptr;
   }
-  if (!record->has_steps()) return nullptr;
   ASSIGN_OR_RETURN(Flow * flow, env.journals.Load(task));
   const StepRecord* step = FindCallback(flow);
   if (step == nullptr || !HasEnded(*step)) return nullptr;

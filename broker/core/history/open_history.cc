@@ -14,7 +14,7 @@ constexpr size_t kQueuesWithOwnHistory = 8;
 
 }  // namespace
 
-const HistoryAddress& OpenHistory::Add(uint32_t bucket, FinishedTask task, std::string_view payload_rest) {
+const HistoryAddress& OpenHistory::Add(uint32_t bucket, FinishedTask& task, std::string_view payload_rest) {
   const CoreOptions& options = context_.options;
   if (task.result.size() > options.history_value_bytes) {
     context_.PutBody(Family::kHistory, context_.keys.DetachedResult(bucket, task.task), task.result);

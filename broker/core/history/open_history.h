@@ -27,8 +27,9 @@ class OpenHistory {
 
   explicit OpenHistory(CoreContext& context) : context_(context) {}
 
-  // `payload_rest` is what the input in the task's record lacks. The result is valid until the next call.
-  const HistoryAddress& Add(uint32_t bucket, FinishedTask task, std::string_view payload_rest);
+  // Detaches the task's large values. `payload_rest` is what the input in its record lacks. The result is valid until
+  // the next call.
+  const HistoryAddress& Add(uint32_t bucket, FinishedTask& task, std::string_view payload_rest);
   // Nullopt: the record does not have the task.
   std::optional<FencingToken> TokenOf(const HistoryAddress& address, TaskId task) const;
   const std::vector<Record>& records() const { return records_; }

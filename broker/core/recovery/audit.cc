@@ -115,6 +115,10 @@ void Audit::ReadTask(std::string_view key, std::string_view value) {
       return AddBlock(BlockId(task.block()), key, value, true);
     case 'S':
       if (auto spec = Read<records::SpecRecord>(key, value, "a task's updated spec", task)) {
+        if (spec->omitted_payload_bytes() != 0) large_specs_.insert(task);
+        if (!AttachLargeSpec(context_.commit, context_.keys, task, &*spec).ok()) {
+          ProblemOf(task, "the payload of the updated task {} is missing or corrupt");
+        }
         changed_[task] = std::make_unique<ChangedTask>(*std::move(spec));
       }
       return;

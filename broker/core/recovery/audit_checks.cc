@@ -72,6 +72,10 @@ void Audit::CheckIndexes() {
     const BlockId block(Decoder(key.substr(2)).Big64());
     if (blocks_.contains(block)) Problem("block {} is stored, but its history marks it as deleted", block.value());
   });
+  Each(Family::kIndex, 'p', [&](std::string_view key, std::string_view) {
+    const TaskId task(Decoder(key.substr(2)).Big64());
+    if (!large_specs_.contains(task)) ProblemOf(task, "a payload of task {} is orphaned");
+  });
   Each(Family::kIndex, 'S', [&](std::string_view key, std::string_view) {
     Decoder decoder(key.substr(2));
     const LaneId id(decoder.Big32());

@@ -155,7 +155,10 @@ absl::Status Rebuilder::EachTask(const std::string& begin, const std::string& en
       ASSIGN_OR_RETURN(facts.journal, OpenRecord<records::JournalRecord>(key, value));
     } else if (kind == 'S') {
       ASSIGN_OR_RETURN(records::SpecRecord spec, OpenRecord<records::SpecRecord>(key, value));
-      facts.changed = std::make_shared<const ChangedTask>(std::move(spec));
+      // Without its payload, the change counts as lost.
+      if (AttachLargeSpec(from_, keys_, task, &spec).ok()) {
+        facts.changed = std::make_shared<const ChangedTask>(std::move(spec));
+      }
     } else {
       facts.belongings.emplace_back(key, value);
       if (kind == 'A') facts.attempts = decoder.Big32() + 1;

@@ -5,6 +5,7 @@
 #include "broker/core/releases/counts.h"
 #include "broker/core/releases/types.h"
 #include "broker/core/state/state_codec.h"
+#include "broker/core/tasks/changed_spec.h"
 #include "broker/model/labels.h"
 #include "broker/model/release.h"
 #include "common/status.h"
@@ -103,7 +104,7 @@ void Rebuilder::SaveRecord(const Facts& facts) {
   if (!IsFinal(facts.state())) releases::Count(new_, *facts.record, releases::Change::kAdd);
   for (const auto& [key, value] : facts.belongings) new_.commit.Put(Family::kTasks, key, value);
   const bool ended = facts.state() == State::kCompleted || facts.state() == State::kCancelled;
-  if (facts.changed != nullptr && !ended) new_.Put(Family::kTasks, keys_.Spec(facts.id), facts.changed->record);
+  if (facts.changed != nullptr && !ended) PutChangedSpec(new_, facts.id, facts.changed->record, /*replaces=*/false);
   if (!ended) deduplication_.NoteRecord(facts.id);
   if (ended ? facts.record->has_files() : facts.extras().has_files) {
     files_.NoteInputs(facts.id, ended ? std::string_view(facts.record->input()) : facts.spec());

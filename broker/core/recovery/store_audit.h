@@ -100,6 +100,7 @@ class Audit : public AuditReader {
   std::map<uint64_t, BlockSummary> summaries_;  // by their last block
   std::map<TaskId, records::TaskRecord> records_;
   std::map<TaskId, std::unique_ptr<ChangedTask>> changed_;
+  std::set<TaskId> large_specs_;
   std::map<QueueId, uint64_t> bytes_;  // of TaskSpecs that wait
   std::map<TaskId, int> belongings_;   // attempts, log lines, results, checkpoints
   std::set<TaskId> checkpoints_;

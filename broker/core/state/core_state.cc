@@ -336,12 +336,13 @@ Lease* CoreState::AddLease(const Lease& lease) {
 }
 
 void CoreState::KeepIdentifiers(Lease* lease, std::string_view spec) {
-  if (!MayHaveIdentifiers(spec)) return;
+  const std::string_view fields = AfterPlainFields(spec);
+  if (fields.empty()) return;
   const auto index = static_cast<size_t>(lease - leases_.data());
   if (index >= lease_identifiers_.size()) lease_identifiers_.resize(index + 1);
   std::string& identifiers = lease_identifiers_[index];
   identifiers.clear();
-  AppendIdentifiers(spec, &identifiers);
+  AppendIdentifiers(fields, &identifiers);
   lease->identifiers = identifiers;
 }
 
@@ -370,7 +371,7 @@ void CoreState::RemoveLease(uint32_t index) {
   }
   lease_index_.erase(lease.task);
   if (lease.exceptional) records_.erase(lease.task);
-  if (last_lease_ == index) last_lease_ = kNoLease;
+  if (last_lease_ == index) last_lease_ = lease.next;  // outcomes mostly arrive in the order of delivery
   free_leases_.push_back(index);
 }
 

@@ -41,10 +41,7 @@
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
 #include "broker/storage/history.h"
-
-namespace penstock::internal::v1 {
-class TaskRecord;
-}  // namespace penstock::internal::v1
+#include "penstock/internal/v1/records.pb.h"
 
 namespace penstock::broker {
 
@@ -392,7 +389,7 @@ class CoreState {
   // The task has a TaskRecord from now on.
   void MakeExceptional(Lease* lease);
   // The record that a running task was delivered with, as long as nothing was written to it; null: it is to be read.
-  using Record = std::shared_ptr<internal::v1::TaskRecord>;
+  using Record = std::unique_ptr<internal::v1::TaskRecord>;
   void KeepRecord(TaskId task, Record record) { records_[task] = std::move(record); }
   Record DropRecord(TaskId task) {
     auto kept = records_.extract(task);
@@ -532,7 +529,7 @@ class CoreState {
   std::vector<uint32_t> free_leases_;
   absl::flat_hash_map<QueueId, uint32_t> running_suspects_;
   absl::flat_hash_map<TaskId, uint32_t> lease_index_;
-  uint32_t last_lease_ = kNoLease;  // that was looked up last
+  uint32_t last_lease_ = kNoLease;  // probably the next to be looked up
   absl::flat_hash_map<TaskId, Record> records_;
   absl::btree_map<SessionNumber, std::unique_ptr<LeaseList>> lease_lists_;
   // Most look-ups repeat the one before.

@@ -4,6 +4,7 @@
 #include <climits>
 #include <cmath>
 
+#include "broker/storage/differences.h"
 #include "broker/storage/history.h"
 #include "common/coding.h"
 #include "common/status.h"
@@ -120,9 +121,14 @@ usage::Coverage GetCoverage(Decoder& decoder) {
 // Beside the priority: whether there is a name, and whether it is that of a FIFO key.
 enum LaneFlag : uint8_t { kPriority = 0x0f, kNamed = 0x10, kFifo = 0x20 };
 
+char* WritePriority(char* out, uint8_t priority, bool fifo, uint64_t name) {
+  *out++ = static_cast<char>(priority | (name != 0 ? kNamed : 0) | (fifo ? kFifo : 0));
+  return name != 0 ? WriteBigEndian(out, name, sizeof name) : out;
+}
+
 void PutPriority(std::string* out, uint8_t priority, bool fifo, uint64_t name) {
-  out->push_back(static_cast<char>(priority | (name != 0 ? kNamed : 0) | (fifo ? kFifo : 0)));
-  if (name != 0) PutBig64(out, name);
+  char bytes[1 + sizeof name];
+  out->append(bytes, static_cast<size_t>(WritePriority(bytes, priority, fifo, name) - bytes));
 }
 
 void GetPriority(Decoder& decoder, uint8_t* priority, bool* fifo, uint64_t* name) {
@@ -332,17 +338,15 @@ class LeaseWriter {
     const bool other_lane =
         as_before && (lease.priority != last.priority || lease.fifo != last.fifo || lease.lane_name != last.lane_name);
     const bool other_attempt = as_before && lease.attempt != last.attempt;
-    tasks_.Put(out_, lease.task);
-    PutSigned(out_, static_cast<int64_t>(lease.token.value() - last.token.value()));
-    out_->push_back(static_cast<char>((as_before ? kAsBefore : 0) | (other_create_time ? kOtherCreateTime : 0) |
-                                      (other_lane ? kOtherLane : 0) | (other_attempt ? kOtherAttempt : 0) |
-                                      FlagsOf(lease)));
+    char head[5 * kVarintBytesMax];
+    char* end = WriteDifference(head, lease.task.value(), last.task.value());
+    end = WriteDifference(end, lease.token.value(), last.token.value());
+    *end++ = static_cast<char>((as_before ? kAsBefore : 0) | (other_create_time ? kOtherCreateTime : 0) |
+                               (other_lane ? kOtherLane : 0) | (other_attempt ? kOtherAttempt : 0) | FlagsOf(lease));
     last_ = &lease;
-    if (other_create_time) {
-      PutSigned(out_, static_cast<int64_t>(static_cast<uint64_t>(lease.create_time) -
-                                           static_cast<uint64_t>(last.create_time)));
-    }
-    if (other_lane) PutPriority(out_, lease.priority, lease.fifo, lease.lane_name);
+    if (other_create_time) end = WriteDifference(end, lease.create_time, last.create_time);
+    if (other_lane) end = WritePriority(end, lease.priority, lease.fifo, lease.lane_name);
+    out_->append(head, static_cast<size_t>(end - head));
     if (other_attempt) PutVarint(out_, lease.attempt);
     if (as_before) return;
     PutVarints(out_, lease.session.value(), lease.queue.value(), lease.type.value());
@@ -354,7 +358,6 @@ class LeaseWriter {
 
  private:
   std::string* const out_;
-  TaskDifferences tasks_;
   const Lease none_{};
   const Lease* last_ = &none_;
 };

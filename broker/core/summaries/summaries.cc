@@ -9,8 +9,9 @@
 namespace penstock::broker {
 namespace {
 
-// Bounds what a search reads of the blocks whose summary a restart has lost.
+// These bound what a search reads of the blocks whose summary a crash has lost.
 constexpr uint64_t kSummarizedBytesMax = 4 << 20;
+constexpr uint64_t kLingeringBytesMax = 64 << 10;
 constexpr size_t kSummariesPerSweep = 64;
 constexpr size_t kBytesPerSweep = 512 << 10;
 
@@ -32,8 +33,15 @@ void BlockSummaries::Add(const TaskBlock& block) {
   }
   ++open_.count;
   open_.bytes += block.body().size();
-  if (open_.count < context_.options.summary_blocks && open_.bytes < kSummarizedBytesMax) return;
-  context_.PutBody(Family::kIndex, context_.keys.Summary(block.id()), open_.Encode());
+  if (open_.count >= context_.options.summary_blocks || open_.bytes >= kSummarizedBytesMax) StoreOpen();
+}
+
+Time BlockSummaries::next_due() const {
+  return open_.bytes > kLingeringBytesMax ? open_.create_time + linger_ : kNever;
+}
+
+void BlockSummaries::StoreOpen() {
+  context_.PutBody(Family::kIndex, context_.keys.Summary(BlockId(open_.last())), open_.Encode());
   open_ = {};
   owed_checks_ += 2;
 }

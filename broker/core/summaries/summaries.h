@@ -14,8 +14,8 @@ namespace penstock::broker {
 
 struct CoreContext;
 
-// Writes, updates and deletes block summaries. The newest is in memory until it is full. A restart loses it, which
-// leaves its blocks without a summary.
+// Writes, updates and deletes block summaries. The newest is in memory until it is full or due. A crash loses it,
+// which leaves its blocks without a summary.
 class BlockSummaries {
  public:
   explicit BlockSummaries(CoreContext& context) : context_(context) {}
@@ -26,6 +26,11 @@ class BlockSummaries {
   void NoteMove(TaskId task, QueueId queue);
   // The summary that is not stored yet. Empty: there is none.
   std::string EncodeOpen() const { return open_.count == 0 ? "" : open_.Encode(); }
+  // When to call StoreOpen.
+  Time next_due() const;
+  void StoreOpen();
+  // The broker is about to stop.
+  void StopLingering() { linger_ = 0; }
 
   // Deletes some summaries of which no task remains. Returns false if it should be called again at once.
   bool Sweep();
@@ -37,6 +42,7 @@ class BlockSummaries {
 
   CoreContext& context_;
   BlockSummary open_;
+  Span linger_ = kSecond;
   std::pair<uint64_t, QueueId> last_move_;
   std::string sweep_cursor_;
   size_t owed_checks_ = 0;  // keeps the sweep faster than new summaries

@@ -72,7 +72,7 @@ void Janitor::Restore() {
 
 Time Janitor::next_due() const {
   return std::min({next_retention_, next_expiry_, context_.retention_added, context_.expiry_added, next_bucket_,
-                   context_.state.blocks().empty() ? kNever : next_compaction_});
+                   context_.summaries.next_due(), context_.state.blocks().empty() ? kNever : next_compaction_});
 }
 
 bool Janitor::Tick() {
@@ -85,6 +85,7 @@ bool Janitor::Tick() {
   if (!context_.state.purged_lanes().empty()) done = ClearPurged() && done;
   if (context_.queue_deleted) done = ClearDeletedQueues() && done;
   if (next_compaction_ <= context_.now.wall) CompactBlocks();
+  if (context_.summaries.next_due() <= context_.now.wall) context_.summaries.StoreOpen();
   // What the above added is due later, or at once with a retention of 0.
   next_retention_ = std::min(next_retention_, std::exchange(context_.retention_added, kNever));
   return done && next_retention_ > context_.now.wall;

@@ -6,6 +6,7 @@
 #include "broker/core/conditions/failures.h"
 #include "broker/core/files/task_files.h"
 #include "broker/core/history/addresses.h"
+#include "broker/core/tasks/changed_spec.h"
 #include "broker/core/tasks/janitor.h"
 #include "broker/core/tenancy/producers.h"
 #include "broker/core/usage/slots.h"
@@ -30,7 +31,7 @@ absl::StatusOr<Lifecycle::StoredTask> Lifecycle::Load(TaskId task) {
     RETURN_IF_ERROR(value.status());
     ASSIGN_OR_RETURN(body, OpenValue(key, *value));
   }
-  auto record = std::make_unique<records::TaskRecord>();
+  RecordPool::Record record = record_pool_.Take();
   RETURN_IF_ERROR(ParseRecord(body, record.get()));
   return Load(task, std::move(record));
 }
@@ -67,8 +68,7 @@ absl::StatusOr<Lifecycle::StoredTask> Lifecycle::Load(TaskId task, std::unique_p
     if (stored.record && stored.record->revision() != 0) {
       const auto recorded = static_cast<State>(stored.record->state());
       if (recorded != State::kCompleted && recorded != State::kCancelled) {
-        ASSIGN_OR_RETURN(records::SpecRecord spec,
-                         GetRecord<records::SpecRecord>(context_.commit, Family::kTasks, context_.keys.Spec(task)));
+        ASSIGN_OR_RETURN(records::SpecRecord spec, ReadSpecRecord(context_.commit, context_.keys, task));
         stored.group = spec.group();
         stored.changed = std::make_shared<const ChangedTask>(std::move(spec));
       }
@@ -103,6 +103,12 @@ void Lifecycle::ReadDetails(Lease* lease) {
   context_.state.KeepIdentifiers(lease, stored->spec());
 }
 
+void Lifecycle::StartRecord(const Lease& lease, records::TaskRecord* record) {
+  SetLane(lease.lane(), lease.type, lease.priority, record);
+  record->set_create_time(lease.create_time);
+  record->set_run_time(lease.create_time);
+}
+
 records::TaskRecord Lifecycle::RecordOf(const Lease& lease) {
   if (lease.exceptional) {
     if (const records::TaskRecord* known = context_.state.FindRecord(lease.task)) return *known;
@@ -111,15 +117,19 @@ records::TaskRecord Lifecycle::RecordOf(const Lease& lease) {
     context_.Unreadable(record.status(), "task " + lease.task.ToString());
   }
   records::TaskRecord record;
-  SetLane(lease.lane(), lease.type, lease.priority, &record);
-  record.set_create_time(lease.create_time);
-  record.set_run_time(lease.create_time);
+  StartRecord(lease, &record);
   return record;
 }
 
-records::TaskRecord Lifecycle::TakeRecord(const Lease& lease) {
-  if (const CoreState::Record kept = context_.state.DropRecord(lease.task)) return std::move(*kept);
-  return RecordOf(lease);
+RecordPool::Record Lifecycle::TakeRecord(const Lease& lease) {
+  if (RecordPool::Record kept = context_.state.DropRecord(lease.task)) return kept;
+  RecordPool::Record record = record_pool_.Take();
+  if (lease.exceptional) {
+    *record = RecordOf(lease);
+  } else {
+    StartRecord(lease, record.get());
+  }
+  return record;
 }
 
 std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task, const VisitFinished& visit) {
@@ -205,10 +215,9 @@ void Lifecycle::DropUniqueKey(TaskId task, const TaskBlock& block) {
 }
 
 void Lifecycle::DropChange(TaskId task, QueueId queue) {
-  const std::string key = context_.keys.Spec(task);
-  auto spec = GetRecord<records::SpecRecord>(context_.commit, Family::kTasks, key);
+  auto spec = GetRecord<records::SpecRecord>(context_.commit, Family::kTasks, context_.keys.Spec(task));
   if (spec.ok()) ReleaseUniqueKey(queue, task, spec->unique_key(), 0);
-  context_.commit.Delete(Family::kTasks, key);
+  DeleteChangedSpec(context_, task);
 }
 
 void Lifecycle::NotifyWatchers(TaskId task, State state, uint32_t attempt, std::string_view result,
@@ -312,7 +321,7 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
     if (queue->settings.events.enabled()) EmitEvent(task, *queue, *end.state, end);
     // The event has read the changed spec. Only a dead task still needs it.
     if (end.record != nullptr && end.record->revision() != 0 && !dead) {
-      context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
+      DeleteChangedSpec(context_, task);
       ReleaseSources(task, *end.record, /*keeps_blocking=*/end.state == State::kCompleted);
     }
   }

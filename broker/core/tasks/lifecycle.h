@@ -16,6 +16,7 @@
 #include "broker/core/stuck/table.h"
 #include "broker/core/tasks/attempt_end.h"
 #include "broker/core/tasks/place.h"
+#include "broker/core/tasks/record_pool.h"
 #include "broker/core/tasks/run_progress.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/core/tasks/watchers.h"
@@ -408,10 +409,23 @@ class Lifecycle {
   static records::TaskRecord NewRecord(const StoredTask& task);
   // NewRecord, and the timer that a waiting task with a record needs. The caller stores the record.
   absl::StatusOr<records::TaskRecord> NewRecordWithTimer(const StoredTask& task);
+  static void StartRecord(const Lease& lease, records::TaskRecord* record);
   // The record of a running task: the stored one, or a new one.
   records::TaskRecord RecordOf(const Lease& lease);
-  // The same without a copy, for an attempt that ends.
-  records::TaskRecord TakeRecord(const Lease& lease);
+  // The same without a copy, for an attempt that ends. It may be returned to `record_pool_`.
+  RecordPool::Record TakeRecord(const Lease& lease);
+  void FailWithRecord(Lease* lease, std::optional<Span> retry_after, DeadReason rejected, breaker::RetryTerms terms,
+                      records::TaskRecord&& record);
+  // Stores the record of a completed task with its entry.
+  HistoryAddress AddToHistory(uint32_t bucket, FinishedTask& entry, records::TaskRecord* record);
+  // Valid until the next call. It saves an allocation on the path of every retry.
+  template <class Record>
+  std::string_view Serialize(const Record& record) {
+    const size_t size = record.ByteSizeLong();
+    if (serialized_.size() < size) serialized_.resize(size);
+    record.SerializeWithCachedSizesToArray(reinterpret_cast<uint8_t*>(serialized_.data()));
+    return {serialized_.data(), size};
+  }
   // Before a record is written of a task that runs: it may have none yet.
   void MakeExceptional(Lease* lease, records::TaskRecord* record);
   // Every attempt ends here, except a plain completion, which has no record. Updates `record`, the suspicion, the
@@ -538,6 +552,8 @@ class Lifecycle {
   output::Streams* streams_ = nullptr;
   files::TaskFiles* files_ = nullptr;
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
+  std::string serialized_;
+  RecordPool record_pool_;
   AdmitDeadLetter admit_dead_letter_;
   events::Emitter emitter_{context_};
   dead_hooks::Notifier dead_hooks_{context_, *this};

@@ -164,7 +164,7 @@ void Lifecycle::AddAttempt(const Lease& lease, std::string_view worker, int outc
   if (!error.type.empty()) attempt.mutable_error_type()->assign(error.type);
   if (!error.message.empty()) attempt.mutable_error_message()->assign(error.message);
   if (!error.detail.empty()) attempt.mutable_error_detail()->assign(error.detail);
-  std::string bytes = attempt.SerializeAsString();
+  const std::string_view bytes = Serialize(attempt);
   size_t together = bytes.size();
   for (const std::string& before : record->attempts()) together += before.size();
   if (together > kAttemptsInRecord) {
@@ -172,7 +172,7 @@ void Lifecycle::AddAttempt(const Lease& lease, std::string_view worker, int outc
     record->clear_attempts();
   }
   if (bytes.size() > kAttemptsInRecord) return PutAttempt(lease.task, bytes, record);
-  record->add_attempts(std::move(bytes));
+  record->add_attempts()->assign(bytes);
 }
 
 void Lifecycle::PutAttempt(TaskId task, std::string_view attempt, records::TaskRecord* record) {

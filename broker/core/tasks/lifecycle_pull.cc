@@ -18,7 +18,7 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
   constexpr uint32_t kReceivesInPlace = 10;
 
   if (lease->cancel_requested) return FinishCancelled(lease, worker, false);
-  records::TaskRecord record = TakeRecord(*lease);
+  records::TaskRecord record = std::move(*TakeRecord(*lease));
   if (sqs && record.first_receive_time() == 0) record.set_first_receive_time(lease->start_time);
   EndAttempt(*lease, {AttemptEnd::kFailed, worker, error}, &record);
   const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
@@ -57,7 +57,7 @@ void Lifecycle::Recall(Lease* lease) {
 void Lifecycle::RecallForPurge(Lease* lease) {
   if (lease->cancel_requested) return FinishCancelled(lease, "", false);
   progress_.erase(lease->task);
-  Return(lease, /*stored=*/nullptr, TakeRecord(*lease), context_.now.wall, TimerKind::kReturned);
+  Return(lease, /*stored=*/nullptr, std::move(*TakeRecord(*lease)), context_.now.wall, TimerKind::kReturned);
 }
 
 absl::Status Lifecycle::CompleteWaiting(const StoredTask& task) {

@@ -59,9 +59,10 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
     if (lease->cached) result_cache::Entries(context_, *this).Fill(lease, result, content_type);
     return EndInHistory(lease, queue, worker, result, content_type, nullptr);
   }
-  records::TaskRecord record = TakeRecord(*lease);
-  EndAttempt(*lease, {.kind = AttemptEnd::kCompleted, .worker = worker, .reported = true}, &record);
-  StoreCompletion(lease, worker, result, content_type, std::move(record));
+  RecordPool::Record record = TakeRecord(*lease);
+  EndAttempt(*lease, {.kind = AttemptEnd::kCompleted, .worker = worker, .reported = true}, record.get());
+  StoreCompletion(lease, worker, result, content_type, std::move(*record));
+  record_pool_.Return(std::move(record));
 }
 
 void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::string_view result,
@@ -109,6 +110,28 @@ void Lifecycle::KeepInput(const Lease& lease, QueueState* queue, records::TaskRe
   KeepInput(*stored, queue, record);
 }
 
+HistoryAddress Lifecycle::AddToHistory(uint32_t bucket, FinishedTask& entry, records::TaskRecord* record) {
+  const std::unique_ptr<std::string> identifiers(record->identifiers().empty() ? nullptr
+                                                                               : record->release_identifiers());
+  entry.identifiers = identifiers != nullptr ? *identifiers : std::string_view();
+  record->clear_slot();
+  record->set_state(static_cast<uint32_t>(State::kCompleted));
+  record->set_end_time(context_.now.wall);
+  record->set_forget_time(EndOfBucket(bucket));
+  std::string input;
+  std::string_view payload_rest;
+  if (record->input().size() > context_.options.history_value_bytes) {
+    input.swap(*record->mutable_input());
+    SpecPreview preview = CutPayload(input);
+    record->set_input(std::move(preview.spec));
+    payload_rest = preview.rest;
+  }
+  entry.record = Serialize(*record);
+  const HistoryAddress address = context_.history.Add(bucket, entry, payload_rest);
+  if (!input.empty()) record->set_input(std::move(input));
+  return address;
+}
+
 void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view worker, std::string_view result,
                              std::string_view content_type, records::TaskRecord* record) {
   const Span retention = RetentionOfResult(context_, *lease, *queue);
@@ -116,32 +139,11 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
   if (!lease->identifiers.empty()) RetireIndexEntries(context_, *lease, record, bucket);
   HistoryAddress address;
   if (bucket != 0) {
-    std::string past;
-    std::string input;
-    std::string_view payload_rest;
-    std::string_view identifiers = lease->identifiers;
-    std::unique_ptr<std::string> released;
-    if (record != nullptr) {
-      if (!record->identifiers().empty()) released.reset(record->release_identifiers());
-      identifiers = released != nullptr ? *released : std::string_view();
-      record->clear_slot();
-      record->set_state(static_cast<uint32_t>(State::kCompleted));
-      record->set_end_time(context_.now.wall);
-      record->set_forget_time(EndOfBucket(bucket));
-      if (record->input().size() > context_.options.history_value_bytes) {
-        input.swap(*record->mutable_input());
-        SpecPreview preview = CutPayload(input);
-        record->set_input(std::move(preview.spec));
-        payload_rest = preview.rest;
-      }
-      past = record->SerializeAsString();
-    }
-    address = context_.history.Add(
-        bucket,
-        {lease->task, lease->queue, lease->type, lease->priority, lease->token, worker, lease->create_time,
-         lease->start_time, context_.now.wall, content_type, result, past, identifiers},
-        payload_rest);
-    if (!input.empty()) record->set_input(std::move(input));
+    FinishedTask entry = {
+        lease->task,        lease->queue,      lease->type,       lease->priority, lease->token, worker,
+        lease->create_time, lease->start_time, context_.now.wall, content_type,    result,       {},
+        lease->identifiers};
+    address = record == nullptr ? context_.history.Add(bucket, entry, {}) : AddToHistory(bucket, entry, record);
   }
   Finish(lease->task, queue,
          {.state = State::kCompleted,
@@ -157,8 +159,14 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
 
 void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
                      DeadReason rejected, breaker::RetryTerms terms) {
-  records::TaskRecord record = TakeRecord(*lease);
-  EndAttempt(*lease, {.kind = AttemptEnd::kFailed, .worker = worker, .error = error, .reported = true}, &record);
+  RecordPool::Record record = TakeRecord(*lease);
+  EndAttempt(*lease, {.kind = AttemptEnd::kFailed, .worker = worker, .error = error, .reported = true}, record.get());
+  FailWithRecord(lease, retry_after, rejected, terms, std::move(*record));
+  record_pool_.Return(std::move(record));
+}
+
+void Lifecycle::FailWithRecord(Lease* lease, std::optional<Span> retry_after, DeadReason rejected,
+                               breaker::RetryTerms terms, records::TaskRecord&& record) {
   if (lease->cancel_requested) return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
   if (rejected != DeadReason::kNone) {
     dead_hooks_.NoteFinalFailure(*lease);
@@ -175,7 +183,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
 }
 
 void Lifecycle::TimeOut(Lease* lease, std::string_view worker, const ErrorText& error, breaker::RetryTerms terms) {
-  records::TaskRecord record = TakeRecord(*lease);
+  records::TaskRecord record = std::move(*TakeRecord(*lease));
   EndAttempt(*lease, {AttemptEnd::kFailed, worker, error}, &record);
   if (lease->cancel_requested) return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
   const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
@@ -405,7 +413,7 @@ void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskReco
   if (watchers_.Watched(task)) {
     PutRecord(task, record);  // those who watch read it from the store
   } else {
-    context_.PutUntil(due, Family::kTasks, context_.keys.TaskRecord(task), record.SerializeAsString(),
+    context_.PutUntil(due, Family::kTasks, context_.keys.TaskRecord(task), Serialize(record),
                       /*is_new=*/!lease->exceptional);
   }
   timers_.Add(lane, due, task, 1, kind);

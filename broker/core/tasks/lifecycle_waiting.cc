@@ -7,6 +7,7 @@
 #include "broker/core/releases/counts.h"
 #include "broker/core/releases/types.h"
 #include "broker/core/state/lane_head.h"
+#include "broker/core/tasks/changed_spec.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/slots.h"
 #include "broker/storage/task_records.h"
@@ -265,7 +266,7 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
   if (record.revision() != 0 && why == Forgetting::kPurged) {
     DropChange(task, queue_id);
   } else if (record.revision() != 0) {
-    context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
+    DeleteChangedSpec(context_, task);
   }
   if (BlockState* state_of_block = TouchBlockOf(task)) {
     if (why == Forgetting::kPurged) {

@@ -9,6 +9,7 @@
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
+#include "broker/core/tasks/changed_spec.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/slots.h"
 #include "broker/storage/task_records.h"
@@ -77,7 +78,7 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   extras.unique_key = change.unique_key;
   extras.unique_window = stored.extras().unique_window;
   extras.unique_waiting = stored.extras().unique_waiting;
-  context_.Put(Family::kTasks, context_.keys.Spec(stored.id), MakeSpecRecord(extras, task.spec, place.group));
+  PutChangedSpec(context_, stored.id, MakeSpecRecord(extras, task.spec, place.group), stored.changed != nullptr);
 
   State state = State::kAvailable;
   TimerKind kind = TimerKind::kReturned;

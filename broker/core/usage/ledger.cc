@@ -46,7 +46,8 @@ void Ledger::BeforeWrite(Family family, std::string_view key, std::optional<std:
   const RecordKey record = ParseRecordKey(key);
   if (record.is_block() || !context_.state.coverage().HasRecords(record.task)) return;
   const std::optional<std::string_view> previous = is_new ? std::nullopt : Read(family, key);
-  Change& change = changes_[{record.task, record.in_journal()}];
+  // Tasks mostly change in the order of their IDs.
+  Change& change = changes_.try_emplace(changes_.end(), Group(record.task, record.in_journal()))->second;
   if (previous) change.bytes -= RecordBytes(key, *previous);
   if (value) change.bytes += RecordBytes(key, *value);
   if (!record.is_head()) return;

@@ -10,6 +10,7 @@
 #include "broker/core/output/read.h"
 #include "broker/model/types.h"
 #include "broker/storage/history.h"
+#include "broker/storage/records.h"
 #include "common/coding.h"
 
 namespace penstock::broker::usage {
@@ -17,8 +18,12 @@ namespace penstock::broker::usage {
 inline int64_t SlotBytes(size_t spec_size) { return static_cast<int64_t>(spec_size) + kTaskOverheadBytes; }
 
 inline int64_t RecordBytes(std::string_view key, std::string_view value) {
-  const bool is_output_head = key.size() == 1 + 8 + 1 && key.back() == 'T';
-  return static_cast<int64_t>(key.size() + value.size()) + (is_output_head ? output::EntryBytesOfHead(key, value) : 0);
+  const auto bytes = static_cast<int64_t>(key.size() + value.size());
+  const char kind = key.size() == 1 + 8 + 1 ? key.back() : '\0';
+  if (kind == 'T') return bytes + output::EntryBytesOfHead(key, value);
+  if (kind != 'S') return bytes;
+  const auto spec = OpenRecord<records::SpecRecord>(key, value);  // whoever needs the spec reports an error
+  return bytes + static_cast<int64_t>(spec.ok() ? spec->omitted_payload_bytes() : 0);
 }
 
 // A key of Family::kTasks. The keys of a task form two groups, each with a head that names their queue: the journal

@@ -211,6 +211,8 @@ std::vector<rocksdb::ColumnFamilyDescriptor> MakeFamilies(const RocksDbStoreOpti
   blocks.table_properties_collector_factories.push_back(std::make_shared<NewBlocksSink>());
   rocksdb::BlockBasedTableOptions blocks_table = BaseTable(cache, 32 << 10);
   blocks_table.filter_policy = bloom;
+  // A forward scan of an empty range then reads no neighbor, which may be large.
+  blocks_table.index_type = rocksdb::BlockBasedTableOptions::kBinarySearchWithFirstKey;
   // The kernel reads ahead for the scans that make shelves.
   blocks_table.max_auto_readahead_size = 0;
   // The core keeps the blocks that it needs. A cache would be filled by paranoid_file_checks, with all that is written.

@@ -76,6 +76,7 @@ inline constexpr auto kRecordKinds = std::to_array<RecordKind>({
     {"bucket bytes", Family::kIndex, 'Y'},
     {"block summary", Family::kIndex, 'b', Writer::kMixed},
     {"outline", Family::kIndex, 'o', Writer::kMixed},
+    {"large spec", Family::kIndex, 'p', Writer::kMixed},
     {"history", Family::kHistory, 0},
 });
 

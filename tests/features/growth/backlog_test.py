@@ -32,7 +32,7 @@ class Backlog(GrowthCase):
             mail += self.fill({"queue": "mail", "payload": self.noise(100)} for _ in range(5))
             self.fill(({"queue": "documents", "payload": self.noise(100 * KB)} for _ in range(200)), batch=20)
         self.empty_caches()
-        with self.at_most("rchar", 6 * MB):  # the restart loses the summary of the last 4 MiB
+        with self.at_most("rchar", 200 * KB):
             found = self.listed("SearchTasks", queue="mail")
         self.assertEqual([task["taskId"] for task in found], mail[::-1])
 
@@ -42,7 +42,7 @@ class Backlog(GrowthCase):
         self.empty_caches()
         with self.at_most("rchar", MB):
             self.assertEqual([task["taskId"] for task in self.listed("ListTasks", queue="q")], tasks)
-        with self.at_most("rchar", 8 * MB):
+        with self.at_most("rchar", MB):
             found = self.listed("SearchTasks")[::-1]
         self.assertEqual([int(task["payloadSize"]) for task in found], [len(text.encode()) for text in texts])
         for task, text in zip(found, texts, strict=True):
@@ -50,6 +50,34 @@ class Backlog(GrowthCase):
         end = self.listed("SearchTasks", text=texts[7][-40:], searchPayloads=True)
         self.assertEqual([task["taskId"] for task in end], [tasks[7]])
         self.work(30, lambda _: {"completed": {}}, batch=2)  # --verify reports outlines that remain
+
+    def test_a_list_reads_only_previews_of_dead_letters_and_updated_tasks(self) -> None:
+        self.configure("failed")
+        self.configure("q", deadLetterQueue="failed", retryPolicy={"maxAttempts": 1})
+        payloads = [self.noise(600 * KB) for _ in range(40)]
+        tasks = self.fill(({"payload": payload} for payload in payloads), batch=3)
+        self.work(40, lambda _: {"failed": {"error": REJECTED["failed"]["error"]}}, batch=2)
+        sizes = [700 * KB, 10, *[600 * KB] * 38]
+        for number in (0, 1):
+            payloads[number] = self.noise(sizes[number])
+            spec = {"payload": payloads[number], "contentType": "application/octet-stream"}
+            self.call("UpdateTask", taskId=tasks[number], spec=spec, updateMask="payload")
+        self.empty_caches()
+        with self.at_most("rchar", MB):
+            self.assertCountEqual([task["taskId"] for task in self.listed("ListTasks", queue="failed")], tasks)
+        with self.at_most("rchar", MB):
+            found = self.listed("SearchTasks", queue="failed")[::-1]
+        self.assertEqual([int(task["payloadSize"]) for task in found], sizes)
+        delivered = self.work(30, lambda _: {"completed": {}}, queue="failed", batch=2)  # --verify reports orphans
+        for task in delivered:
+            self.assertEqual(task["spec"]["payload"], payloads[tasks.index(task["taskId"])])
+
+    def test_getting_a_waiting_task_again_reads_no_block(self) -> None:
+        task = self.fill({"payload": self.noise(250)} for _ in range(1_000))[500]
+        self.empty_caches()
+        first = self.call("GetTask", taskId=task)
+        with self.at_most("rchar", 10 * KB):
+            self.assertEqual(self.call("GetTask", taskId=task), first)
 
     def test_a_search_finds_old_tasks_in_the_queue_to_which_they_moved(self) -> None:
         self.configure("failed")
