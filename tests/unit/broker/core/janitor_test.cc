@@ -49,6 +49,29 @@ TEST(JanitorTest, ForgetsAMinutesListsWithoutWalkingOverThoseThatItHasDeleted) {
   EXPECT_EQ(counter.passed, 0u);
 }
 
+TEST(JanitorTest, StoresALargeOpenSummaryAfterASecond) {
+  MemoryStore store;
+  CoreOptions options;
+  CoreContext context(options, store);
+  Watchers watchers(context);
+  Timers timers(context);
+  Lifecycle lifecycle(context, timers, watchers);
+  Janitor janitor(context, lifecycle);
+  context.now.wall = 1'000 * kMinute;
+  janitor.Tick();
+  TaskBlockBuilder builder;
+  builder.AddPlain(builder.AddEntry({LaneId(1), QueueId(1), TypeId(1), 5}), std::string(100'000, 'x'));
+  context.summaries.Add(*builder.Finish(BlockId(3), context.now.wall));
+  const auto is_stored = [&] { return context.commit.Get(Family::kIndex, context.keys.Summary(BlockId(3))).ok(); };
+  janitor.Tick();
+  EXPECT_FALSE(is_stored());
+  ASSERT_EQ(janitor.next_due(), context.now.wall + kSecond);
+  context.now.wall += kSecond;
+  janitor.Tick();
+  EXPECT_TRUE(is_stored());
+  EXPECT_GT(janitor.next_due(), context.now.wall);
+}
+
 // Blocks that it reads in vain push those out of memory that lanes need.
 TEST(JanitorTest, ReadsNoBlockAgainThatIsTooYoungOrCompacted) {
   constexpr uint64_t kHalfDead = 500;
