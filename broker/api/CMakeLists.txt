@@ -62,6 +62,7 @@ penstock_library(penstock_api
     tasks/task_filter.cc
     tasks/task_reader.cc
     tasks/task_walk.cc
+    tasks/timer_batch.cc
     tasks/task_watch.cc
     tasks/header_update.cc
     tasks/update_task.cc

@@ -525,6 +525,10 @@ absl::Status TaskReader::ReadLog(TaskId task, uint64_t after_position, v1::ListT
 absl::StatusOr<const BlockOutline*> TaskReader::Block(BlockId block, bool with_payloads) {
   const bool is_known = last_block_.block != nullptr && last_block_.block->id() == block;
   if (is_known && (!with_payloads || last_block_.omitted_bytes.empty())) return &last_block_;
+  if (const auto kept = kept_blocks_.find(block); kept != kept_blocks_.end()) {
+    UseBlock(kept->second);
+    return &last_block_;
+  }
   std::string key = keys_.Outline(block);
   auto value = with_payloads ? absl::NotFoundError("") : store_->Get(Family::kIndex, key);
   if (value.ok()) {
@@ -538,6 +542,10 @@ absl::StatusOr<const BlockOutline*> TaskReader::Block(BlockId block, bool with_p
   RETURN_IF_ERROR(OpenValue(key, *value).status());
   value->erase(0, kEnvelopeBytes);
   ASSIGN_OR_RETURN(std::shared_ptr<const TaskBlock> whole, TaskBlock::Parse(*std::move(value)));
+  if (whole->slot_count() > 1 && whole->memory_bytes() <= room_for_blocks_) {
+    room_for_blocks_ -= whole->memory_bytes();
+    kept_blocks_[block] = whole;
+  }
   UseBlock(std::move(whole));
   return &last_block_;
 }

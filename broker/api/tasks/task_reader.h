@@ -74,6 +74,8 @@ class TaskReader {
 
   // The block, or its outline if that is enough. Valid until the next read. NotFound: all its tasks are finished.
   absl::StatusOr<const BlockOutline*> Block(BlockId block, bool with_payloads);
+  // For tasks in no particular order: keeps the blocks that are read from now on, up to a limit.
+  void KeepBlocks() { room_for_blocks_ = kept_blocks_.empty() ? kKeptBlockBytesMax : room_for_blocks_; }
   // Saves reading a block that the caller has from this snapshot.
   void UseBlock(std::shared_ptr<const TaskBlock> block) { last_block_ = {std::move(block)}; }
 
@@ -82,6 +84,7 @@ class TaskReader {
 
   const StoreReader& store() const { return *store_; }
   const Keys& keys() const { return keys_; }
+  Time now() const { return time_.now; }
   Time wall_now() const { return ToWall(time_.now); }
   Time ToWall(Time stored) const { return stored + time_.wall_offset; }
 
@@ -117,6 +120,9 @@ class TaskReader {
   BlockOutline core_block_;  // TaskSnapshot::block
   // A list meets the same few again and again.
   BlockOutline last_block_;
+  static constexpr size_t kKeptBlockBytesMax = 8 << 20;
+  size_t room_for_blocks_ = 0;
+  absl::flat_hash_map<BlockId, std::shared_ptr<const TaskBlock>> kept_blocks_;
   absl::flat_hash_map<QueueId, std::unique_ptr<records::QueueRecord>> queues_;
   absl::flat_hash_map<TypeId, records::TypeRecord> types_;
 };

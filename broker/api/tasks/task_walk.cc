@@ -8,6 +8,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/open_calls.h"
 #include "broker/api/tasks/convert.h"
+#include "broker/api/tasks/timer_batch.h"
 #include "broker/api/ticket_table.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/core/state/core_state.h"
@@ -28,6 +29,7 @@ constexpr uint32_t kRunningMax = 500;
 constexpr size_t kBlockCost = 8;
 constexpr size_t kDoneMax = 256;
 constexpr size_t kTimersMin = 256;
+constexpr size_t kSkippedTimersPerCost = 16;
 // Skipping history is much cheaper than reading tasks. A record counts as at least this many bytes.
 constexpr size_t kHistoryBytesPerCost = 1'024;
 constexpr size_t kHistoryRecordBytes = 128;
@@ -299,35 +301,18 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     return true;
   }
 
+  // True: the lane's timers have been visited to the end.
   absl::StatusOr<bool> VisitTimers(LaneId lane, Time from_due, TaskId from_task) {
-    struct Run {
-      TimerKey key;
-      uint32_t count = 0;
-      TimerKind kind = TimerKind::kScheduled;
-    };
-    const size_t runs_max = std::max<size_t>(kTimersMin, page_size_ + 1);
-    std::vector<Run> runs;
-    absl::Status broken;
+    // Only a selective filter needs a second step. Its larger batch has more tasks of each block.
+    const size_t runs_max = steps_ == 1 ? std::max<size_t>(kTimersMin, page_size_ + 1) : kCostMax;
+    ASSIGN_OR_RETURN(const TimerBatch batch, ReadTimerBatch(*reader_, *filter_, lane, {from_due, from_task}, runs_max));
+    reader_->KeepBlocks();
     const Keys& keys = reader_->keys();
-    // A run is stored under its first task, which may be one before the place to go on from.
-    const TaskId first(reader_->keys().partition(), from_task.block(), 0);
-    RETURN_IF_ERROR(reader_->store().Scan(Family::kIndex, keys.Timer(lane, from_due, first), keys.PastLane('T', lane),
-                                          [&](std::string_view key, std::string_view value) {
-                                            Run run{ParseTimerKey(key), 0};
-                                            auto body = OpenValue(key, value);
-                                            broken = body.status();
-                                            if (body.ok() && !DecodeTimer(*body, &run.count, &run.kind))
-                                              broken = absl::DataLossError("a timer is corrupt");
-                                            if (broken.ok()) runs.push_back(run);
-                                            return broken.ok() && runs.size() < runs_max;
-                                          }));
-    RETURN_IF_ERROR(broken);
-    for (const Run& run : runs) {
+    for (const TimerRun& run : batch.runs) {
       for (uint32_t i = 0; i < run.count; ++i) {
-        const TaskId task(run.key.task.value() + i);
-        if (run.key.due == from_due && task < from_task) continue;
+        const TaskId task(run.position.task.value() + i);
         if (Full()) {
-          MoveTo(kTimers, lane.value(), static_cast<uint64_t>(run.key.due), task.value());
+          MoveTo(kTimers, lane.value(), static_cast<uint64_t>(run.position.due), task.value());
           return false;
         }
         // A scheduled task that has a record has left the run of its block: it is met where it went.
@@ -339,10 +324,9 @@ class Walker final : public std::enable_shared_from_this<Walker> {
         RETURN_IF_ERROR(Visit(task));
       }
     }
-    if (runs.size() < runs_max) return true;
-    const Run& last = runs.back();
-    MoveTo(kTimers, lane.value(), static_cast<uint64_t>(last.key.due), last.key.task.value() + last.count);
-    return false;
+    cost_ += batch.skipped / kSkippedTimersPerCost;
+    if (batch.next) MoveTo(kTimers, lane.value(), static_cast<uint64_t>(batch.next->due), batch.next->task.value());
+    return !batch.next;
   }
 
   absl::Status VisitRunning(const RunningReply& running) {

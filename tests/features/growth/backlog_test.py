@@ -2,6 +2,7 @@
 """Using a waiting task does not read its neighbors."""
 
 import base64
+from itertools import islice
 
 from growth_case import KB, MB, GrowthCase
 from harness.messages import REJECTED, Json, lease_of
@@ -71,6 +72,29 @@ class Backlog(GrowthCase):
         delivered = self.work(30, lambda _: {"completed": {}}, queue="failed", batch=2)  # --verify reports orphans
         for task in delivered:
             self.assertEqual(task["spec"]["payload"], payloads[tasks.index(task["taskId"])])
+
+    def test_a_list_passes_any_number_of_retries_that_are_due_together(self) -> None:
+        tasks = self.fill(({"tags": ["last"] if number == 5_999 else []} for number in range(6_000)), batch=1_000)
+        self.work(6_000, lambda _: {"failed": {"error": {"message": "down"}, "retryAfter": "3600s"}}, batch=1_000)
+        pages = self.pages("ListTasks", filter={"queue": "q"}, pageSize=100)
+        self.assertEqual([task["taskId"] for page in islice(pages, 70) for task in page.get("tasks", [])], tasks)
+        pages = self.pages("ListTasks", filter={"queue": "q", "tag": "last"})
+        self.assertEqual([task["taskId"] for page in islice(pages, 9) for task in page.get("tasks", [])], tasks[-1:])
+
+    def test_a_list_reads_no_delayed_task_in_another_state_and_few_blocks_twice(self) -> None:
+        delays = self.random.sample(range(3_600, 13_600), 10_000)
+        delayed = self.fill({"payload": self.noise(100), "delay": f"{delay}s"} for delay in delays)
+        available = self.fill([{}] * 10)
+        self.empty_caches()
+        for state, expected in (("AVAILABLE", available), ("RETRYABLE", [])):
+            with self.at_most("rchar", MB):
+                found = self.listed("ListTasks", queue="q", states=[f"TASK_STATE_{state}"])
+            self.assertEqual([task["taskId"] for task in found], expected)
+        with self.at_most("rchar", 20 * MB):
+            self.assertEqual(self.listed("ListTasks", queue="q", tag="none"), [])
+        first = self.call("ListTasks", filter={"queue": "q", "states": ["TASK_STATE_SCHEDULED"]}, pageSize=3)["tasks"]
+        self.assertEqual(len(first), 3)
+        self.assertLessEqual({task["taskId"] for task in first}, set(delayed))
 
     def test_getting_a_waiting_task_again_reads_no_block(self) -> None:
         task = self.fill({"payload": self.noise(250)} for _ in range(1_000))[500]
