@@ -8,6 +8,7 @@ MAGIC = (0x88E241B785F4CFF7).to_bytes(8, "little")
 FOOTER_BYTES = 53
 UNCOMPRESSED, LZ4 = 0, 4
 TWO_LEVEL_INDEX = 2
+INDEX_WITH_FIRST_KEYS = 3
 PUT = 1
 
 
@@ -100,6 +101,7 @@ class Table:
         meta_index, self.index = footer.block(), footer.block()
         self.properties = self.mapping(Reader(self.mapping(meta_index)[b"rocksdb.properties"]).block())
         self.family = self.properties[b"rocksdb.column.family.name"].decode()
+        self.index_type = self.properties[b"rocksdb.block.based.table.index.type"][0]
 
     def stored(self, block):
         """The block with its compression byte."""
@@ -127,11 +129,13 @@ class Table:
                 blocks.append(Block(blocks[-1].end + 5, blocks[-1].size + (zigzag >> 1 ^ -(zigzag & 1))))
             else:
                 blocks.append(reader.block())
+            if self.index_type == INDEX_WITH_FIRST_KEYS:
+                reader.take(reader.varint())
         return blocks
 
     def data_blocks(self):
         blocks = self.children(self.index)
-        if self.properties[b"rocksdb.block.based.table.index.type"][0] == TWO_LEVEL_INDEX:
+        if self.index_type == TWO_LEVEL_INDEX:
             return [block for partition in blocks for block in self.children(partition)]
         return blocks
 
