@@ -12,6 +12,7 @@ TABLE_MAGIC = bytes.fromhex("f7cff485b741e288")
 FOOTER_BYTES = 53
 NO_COMPRESSION, LZ4_COMPRESSION = 0, 4
 TWO_LEVEL_INDEX = 2
+INDEX_WITH_FIRST_KEYS = 3
 LOG_BLOCK_BYTES, LOG_HEADER_BYTES = 32768, 7
 
 Handle = tuple[int, int]
@@ -53,12 +54,14 @@ def entries(block: bytes) -> Iterator[tuple[bytes, bytes]]:
         yield key, stream.read(value_size)
 
 
-def index_handles(block: bytes) -> Iterator[Handle]:
+def index_handles(block: bytes, has_first_keys: bool = False) -> Iterator[Handle]:
     stream = io.BytesIO(block)
     while stream.tell() < end_of_entries(block):
         assert varint(stream) == 0, "index keys are expected to share no prefix"
         stream.read(varint(stream))
         yield read_handle(stream)
+        if has_first_keys:
+            stream.read(varint(stream))
 
 
 def decode_table(table: bytes) -> Iterator[bytes]:
@@ -66,13 +69,14 @@ def decode_table(table: bytes) -> Iterator[bytes]:
     meta = dict(entries(read_block(table, read_handle(footer))))
     properties = dict(entries(read_block(table, read_handle(io.BytesIO(meta[b"rocksdb.properties"])))))
     indexes = [read_block(table, read_handle(footer))]
-    if properties[b"rocksdb.block.based.table.index.type"][0] == TWO_LEVEL_INDEX:
+    index_type = properties[b"rocksdb.block.based.table.index.type"][0]
+    if index_type == TWO_LEVEL_INDEX:
         yield indexes[0]
         indexes = [read_block(table, handle) for handle in index_handles(indexes[0])]
     count = varint(io.BytesIO(properties[b"rocksdb.num.range-deletions"]))
     for index in indexes:
         yield index
-        for handle in index_handles(index):
+        for handle in index_handles(index, index_type == INDEX_WITH_FIRST_KEYS):
             for key, value in entries(read_block(table, handle)):
                 count += 1
                 yield key + value
