@@ -53,6 +53,7 @@ penstock_library(penstock_api
   UNIT
     spool/enqueue.cc
     costs/convert.cc
+    tasks/block_screen.cc
     tasks/convert.cc
     tasks/rerun.cc
     tasks/result_links.cc

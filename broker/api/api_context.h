@@ -9,6 +9,7 @@
 #include "broker/api/command_poster.h"
 #include "broker/api/open_calls.h"
 #include "broker/api/read_pool.h"
+#include "broker/api/tasks/block_screen.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/api/ticket_table.h"
 #include "broker/engine/door.h"
@@ -28,6 +29,7 @@ struct ApiContext {
   Allowance& held_back;       // what enqueue streams may keep while the mailbox is full
   const std::string version;  // the broker's
   const uint8_t partition = 0;
+  const std::shared_ptr<RecentScreens> screens = std::make_shared<RecentScreens>();
 
   Time WallNow() const { return ToMicros(clock.Read().wall); }
   // For who reads the store.

@@ -122,26 +122,45 @@ bool TaskFilter::MayFit(const FinishedTask& task) const {
                      [stored](const std::string& value) { return stored.find(value) != std::string_view::npos; });
 }
 
+bool TaskFilter::FitsFields(const v1::Task& task) const {
+  const v1::TaskSpec& spec = task.spec();
+  if (!FitsCreateTime(TimeUtil::TimestampToMicroseconds(task.create_time()))) return false;
+  if (!fields_.type().empty() && spec.type() != fields_.type()) return false;
+  if (!fields_.parent().empty() && spec.parent().task_id() != fields_.parent()) return false;
+  if (!fields_.key().empty() && spec.key() != fields_.key()) return false;
+  if (!fields_.group().empty() && spec.group() != fields_.group()) return false;
+  return fields_.tag().empty() || std::ranges::contains(spec.tags(), fields_.tag());
+}
+
+bool TaskFilter::FitsInput(const v1::Task& task) const {
+  return FitsFields(task) && (!where_ || where_->Fits(task.spec().payload())) &&
+         (text_.empty() || InputContainsText(task));
+}
+
+absl::StatusOr<bool> TaskFilter::MayFitRecord(TaskId task, bool input_fits, const TaskReader& reader) const {
+  if (!error_.empty()) {
+    ASSIGN_OR_RETURN(const std::optional<records::AttemptRecord> last, reader.LastAttempt(task));
+    if (!FitsError(last)) return false;
+  }
+  if (input_fits) return true;
+  ASSIGN_OR_RETURN(const bool changed, reader.IsChanged(task));
+  if (changed || text_.empty()) return changed;
+  return ErrorContainsText(task, reader);
+}
+
 absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) const {
   const v1::TaskSpec& spec = task.spec();
-  if (!MayFit(task.state()) || !FitsCreateTime(TimeUtil::TimestampToMicroseconds(task.create_time()))) return false;
+  if (!MayFit(task.state()) || !FitsFields(task)) return false;
   const bool keeps_little = task.state() == v1::TASK_STATE_COMPLETED || task.state() == v1::TASK_STATE_CANCELLED;
   if (keeps_little && !task.input_kept() && NeedsInput()) return false;
-  if (!fields_.type().empty() && spec.type() != fields_.type()) return false;
   if (fields_.workflows() && !task.is_workflow()) return false;
   if (!fields_.release().empty() && task.release() != fields_.release()) return false;
   if (!fields_.worker().empty() && task.worker() != fields_.worker()) return false;
   const bool needs_stop = fields_.stopped() || (blocked_needs_stop_ && task.state() == v1::TASK_STATE_BLOCKED);
   if (needs_stop && !task.has_stop()) return false;
   if (!MatchesSource(fields_.dead_letter_source(), task.dead_letter_source())) return false;
-  if (!fields_.parent().empty() && spec.parent().task_id() != fields_.parent()) return false;
   // The key index also lists a dead-lettered task under its source queue.
   if (!unique_key().empty() && (UniqueKeyOf(spec) != unique_key() || (!queue().empty() && spec.queue() != queue()))) {
-    return false;
-  }
-  if (!fields_.key().empty() && spec.key() != fields_.key()) return false;
-  if (!fields_.group().empty() && spec.group() != fields_.group()) return false;
-  if (!fields_.tag().empty() && std::find(spec.tags().begin(), spec.tags().end(), fields_.tag()) == spec.tags().end()) {
     return false;
   }
   if (created_by_ && TimeUtil::TimestampToMicroseconds(task.create_time()) > reader->ToWall(*created_by_)) return false;
@@ -155,11 +174,13 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
   }
   ASSIGN_OR_RETURN(const bool fits, FitsLastAttempt(task, reader));
   if (!fits || (where_ && !where_->Fits(spec.payload()))) return false;
-  if (text_.empty()) return true;
-  return ContainsText(task, reader);
+  if (text_.empty() || InputContainsText(task)) return true;
+  if (task.attempt() == 0 || task.state() == v1::TASK_STATE_COMPLETED) return false;
+  ASSIGN_OR_RETURN(const TaskId id, CheckTaskId(FieldPath("task_id"), task.task_id()));
+  return ErrorContainsText(id, *reader);
 }
 
-absl::StatusOr<bool> TaskFilter::ContainsText(const v1::Task& task, TaskReader* reader) const {
+bool TaskFilter::InputContainsText(const v1::Task& task) const {
   const v1::TaskSpec& spec = task.spec();
   const auto has = [this](std::string_view text) { return Contains(text, text_); };
   if (has(task.task_id()) || has(spec.type()) || (!identifiers_need_input_ && has(UniqueKeyOf(spec)))) return true;
@@ -168,14 +189,13 @@ absl::StatusOr<bool> TaskFilter::ContainsText(const v1::Task& task, TaskReader* 
       (has(spec.key()) || has(spec.group()) || std::any_of(spec.tags().begin(), spec.tags().end(), has))) {
     return true;
   }
-  if (fields_.search_payloads() &&
-      (has(spec.payload()) || (json_text_ != text_ && Contains(spec.payload(), json_text_)))) {
-    return true;
-  }
-  if (task.attempt() == 0 || task.state() == v1::TASK_STATE_COMPLETED) return false;
-  ASSIGN_OR_RETURN(const TaskId id, CheckTaskId(FieldPath("task_id"), task.task_id()));
-  ASSIGN_OR_RETURN(const std::optional<records::AttemptRecord> last, reader->LastAttempt(id));
-  return last && (has(last->error_type()) || has(last->error_message()));
+  return fields_.search_payloads() &&
+         (has(spec.payload()) || (json_text_ != text_ && Contains(spec.payload(), json_text_)));
+}
+
+absl::StatusOr<bool> TaskFilter::ErrorContainsText(TaskId task, const TaskReader& reader) const {
+  ASSIGN_OR_RETURN(const std::optional<records::AttemptRecord> last, reader.LastAttempt(task));
+  return last && (Contains(last->error_type(), text_) || Contains(last->error_message(), text_));
 }
 
 absl::StatusOr<bool> TaskFilter::FitsLastAttempt(const v1::Task& task, TaskReader* reader) const {
@@ -184,9 +204,12 @@ absl::StatusOr<bool> TaskFilter::FitsLastAttempt(const v1::Task& task, TaskReade
   const std::optional<TaskId> id = TaskId::Parse(task.task_id());
   if (!id) return absl::InternalError("a task has no id");
   ASSIGN_OR_RETURN(const std::optional<records::AttemptRecord> last, reader->LastAttempt(*id));
-  if (!last) return error_.empty();
-  if (must_be_settled && last->end_time() > *settled_by_) return false;
-  if (error_.empty()) return true;
+  if (last && must_be_settled && last->end_time() > *settled_by_) return false;
+  return error_.empty() || FitsError(last);
+}
+
+bool TaskFilter::FitsError(const std::optional<records::AttemptRecord>& last) const {
+  if (!last) return false;
   const bool failed = last->outcome() == v1::ATTEMPT_OUTCOME_FAILED || last->outcome() == v1::ATTEMPT_OUTCOME_LOST;
   return failed && (Contains(last->error_type(), error_) || Contains(last->error_message(), error_));
 }

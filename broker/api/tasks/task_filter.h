@@ -58,6 +58,11 @@ class TaskFilter {
   TaskParts parts() const { return {.payload = where_.has_value() || (!text_.empty() && fields_.search_payloads())}; }
   // Looks at what costs least first. `task` was read with parts(); `reader` reads what else it takes.
   absl::StatusOr<bool> Fits(const v1::Task& task, TaskReader* reader) const;
+  // The part of Fits that depends only on the task's ID, spec and create time.
+  bool FitsInput(const v1::Task& task) const;
+  // Whether a waiting or dead task can fit, judged without its block. `input_fits`: false if FitsInput has rejected the
+  // task as it was enqueued.
+  absl::StatusOr<bool> MayFitRecord(TaskId task, bool input_fits, const TaskReader& reader) const;
 
   // Only tasks that have been as they are since this partition time: for whoever changes what fits, and must not meet
   // again what failed a second time. Counts for retryable and dead tasks.
@@ -77,7 +82,10 @@ class TaskFilter {
  private:
   TaskFilter() = default;
   absl::StatusOr<bool> FitsLastAttempt(const v1::Task& task, TaskReader* reader) const;
-  absl::StatusOr<bool> ContainsText(const v1::Task& task, TaskReader* reader) const;
+  bool FitsFields(const v1::Task& task) const;
+  bool FitsError(const std::optional<records::AttemptRecord>& last) const;
+  bool InputContainsText(const v1::Task& task) const;
+  absl::StatusOr<bool> ErrorContainsText(TaskId task, const TaskReader& reader) const;
 
   v1::TaskFilter fields_;
   Time start_create_time_ = INT64_MIN;

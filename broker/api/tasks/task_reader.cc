@@ -153,6 +153,11 @@ absl::Status TaskReader::ReadStored(TaskId task, const TaskParts& parts, v1::Tas
   return Read(snapshot, parts, out);
 }
 
+absl::StatusOr<bool> TaskReader::ReadAsEnqueued(TaskId task, const TaskParts& parts, v1::Task* out) {
+  out->set_task_id(task.ToString());
+  return FillFromBlock(task, parts, out);
+}
+
 absl::StatusOr<bool> TaskReader::FillFromRecord(TaskId task, const TaskParts& parts, v1::Task* out) {
   auto read = GetRecord<records::TaskRecord>(*store_, Family::kTasks, keys_.TaskRecord(task));
   if (absl::IsNotFound(read.status())) return false;
@@ -461,6 +466,13 @@ absl::Status TaskReader::FillNames(QueueId queue, TypeId type, uint32_t priority
   out->mutable_spec()->set_priority(static_cast<int32_t>(priority));
   out->set_priority(static_cast<int32_t>(priority));
   return absl::OkStatus();
+}
+
+absl::StatusOr<bool> TaskReader::IsChanged(TaskId task) const {
+  const auto record = GetRecord<records::TaskRecord>(*store_, Family::kTasks, keys_.TaskRecord(task));
+  if (absl::IsNotFound(record.status())) return false;
+  RETURN_IF_ERROR(Annotate(record.status(), "task " + task.ToString()));
+  return record->revision() != 0;
 }
 
 absl::StatusOr<std::optional<records::AttemptRecord>> TaskReader::LastAttempt(TaskId task) const {

@@ -59,9 +59,13 @@ class TaskReader {
   absl::Status Read(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out);
   // A task of which only the store knows.
   absl::Status ReadStored(TaskId task, const TaskParts& parts, v1::Task* out);
+  // The task as its block has it, without later changes. False: the block or the task's queue is gone.
+  absl::StatusOr<bool> ReadAsEnqueued(TaskId task, const TaskParts& parts, v1::Task* out);
   // A finished task out of a history record, `bucket` being the record's.
   absl::Status ReadFinished(const FinishedTask& finished, uint32_t bucket, const TaskParts& parts, v1::Task* out);
 
+  // Whether the task's spec was updated, moved or replaced since its enqueue.
+  absl::StatusOr<bool> IsChanged(TaskId task) const;
   // The last of its attempts that have ended; none: none has.
   absl::StatusOr<std::optional<records::AttemptRecord>> LastAttempt(TaskId task) const;
   // In partition time. 0: the task is not stopped.

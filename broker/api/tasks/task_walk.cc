@@ -30,6 +30,7 @@ constexpr size_t kBlockCost = 8;
 constexpr size_t kDoneMax = 256;
 constexpr size_t kTimersMin = 256;
 constexpr size_t kSkippedTimersPerCost = 16;
+constexpr size_t kMismatchesPerMatch = 4;  // with more, a filter is selective enough to screen blocks
 // Skipping history is much cheaper than reading tasks. A record counts as at least this many bytes.
 constexpr size_t kHistoryBytesPerCost = 1'024;
 constexpr size_t kHistoryRecordBytes = 128;
@@ -47,7 +48,7 @@ bool Waits(v1::TaskState state) {
 
 class ContextSource final : public TaskSource {
  public:
-  explicit ContextSource(ApiContext& context) : context_(context) {}
+  explicit ContextSource(ApiContext& context) : TaskSource(context.screens), context_(context) {}
 
   void Ask(Command command, size_t bytes, std::function<void(Reply)> done) override {
     std::visit(
@@ -90,6 +91,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
           BadField(FieldPath("page_token"), "belongs to a different filter; start again from the first page"));
     }
     token_.filter = filter_->hash();
+    screen_ = source_->screens().Take(NameOfPage());
     if (token_.phase == kStart) NextPhase();
     Step();
   }
@@ -195,8 +197,11 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     if (!status.ok()) return done_(status);
     page_.next = token_;
     page_.at_end = token_.phase == kEnd;
+    if (!page_.at_end && !screen_.empty()) source_->screens().Keep(NameOfPage(), std::move(screen_));
     done_(std::move(page_));
   }
+  // The token has only a hash of the filter.
+  std::string NameOfPage() const { return token_.ToString() + filter_->fields().SerializeAsString(); }
 
   // In every phase but kRunning.
   absl::Status VisitReply(const LanesReply& lanes) {
@@ -308,6 +313,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     ASSIGN_OR_RETURN(const TimerBatch batch, ReadTimerBatch(*reader_, *filter_, lane, {from_due, from_task}, runs_max));
     reader_->KeepBlocks();
     const Keys& keys = reader_->keys();
+    size_t skipped = batch.skipped;
     for (const TimerRun& run : batch.runs) {
       for (uint32_t i = 0; i < run.count; ++i) {
         const TaskId task(run.position.task.value() + i);
@@ -316,15 +322,18 @@ class Walker final : public std::enable_shared_from_this<Walker> {
           return false;
         }
         // A scheduled task that has a record has left the run of its block: it is met where it went.
-        if (run.kind == TimerKind::kScheduled &&
-            !absl::IsNotFound(reader_->store().Get(Family::kTasks, keys.TaskRecord(task)).status())) {
+        if (run.kind == TimerKind::kScheduled && screen_.Excludes(task)) {
+          ++page_.seen;
+          ++skipped;
+        } else if (run.kind == TimerKind::kScheduled &&
+                   !absl::IsNotFound(reader_->store().Get(Family::kTasks, keys.TaskRecord(task)).status())) {
           ++cost_;
-          continue;
+        } else {
+          RETURN_IF_ERROR(VisitScattered(task));
         }
-        RETURN_IF_ERROR(Visit(task));
       }
     }
-    cost_ += batch.skipped / kSkippedTimersPerCost;
+    cost_ += skipped / kSkippedTimersPerCost;
     if (batch.next) MoveTo(kTimers, lane.value(), static_cast<uint64_t>(batch.next->due), batch.next->task.value());
     return !batch.next;
   }
@@ -372,7 +381,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
                                                   }));
     for (const auto& [ended, task] : found) {
       if (Full()) return absl::OkStatus();
-      RETURN_IF_ERROR(Visit(TaskId(task)));
+      RETURN_IF_ERROR(state == State::kDead ? VisitScattered(TaskId(task)) : Visit(TaskId(task)));
       token_.place = {ended, task, 0};
     }
     if (found.size() < kDoneMax) NextPhase();
@@ -489,6 +498,20 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     snapshot.task = task;
     return Visit(snapshot);
   }
+  // Visits a waiting or dead task whose predecessor was probably in another block. Visit reports unreadable data.
+  absl::Status VisitScattered(TaskId task) {
+    const bool excluded = screen_.Excludes(task);
+    if (!filter_->MayFitRecord(task, !excluded, *reader_).value_or(true)) {
+      ++page_.seen;
+      ++cost_;
+      return absl::OkStatus();
+    }
+    const size_t matches = page_.tasks.size();
+    RETURN_IF_ERROR(Visit(task));
+    if (page_.tasks.size() > matches || ++mismatches_ < kMismatchesPerMatch * (matches + 1)) return absl::OkStatus();
+    cost_ += screen_.Add(BlockId(task.block()), *filter_, *reader_).value_or(0);
+    return absl::OkStatus();
+  }
   absl::Status AddIfWanted(TaskId id, v1::Task task) {
     // Tasks move while they are read: whatever is found in a phase counts only in a state of that phase, lest it be
     // seen twice. One that was delivered since it was read in its lane is found again where it runs.
@@ -517,6 +540,8 @@ class Walker final : public std::enable_shared_from_this<Walker> {
   PageToken token_;
   TaskPage page_;
   absl::flat_hash_set<uint64_t> in_page_;
+  BlockScreen screen_;
+  size_t mismatches_ = 0;  // among the scattered tasks that were read
   int steps_ = 0;
   size_t cost_ = 0;                     // of what it has looked at
   size_t bytes_ = 0;                    // of the page

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -11,6 +12,7 @@
 #include "broker/api/api_context.h"
 #include "broker/api/api_limits.h"
 #include "broker/api/page_token.h"
+#include "broker/api/tasks/block_screen.h"
 #include "broker/api/tasks/task_filter.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/core/command.h"
@@ -24,7 +26,11 @@ namespace penstock::broker {
 // TaskSourceOf; the simulation has one of its own.
 class TaskSource {
  public:
+  explicit TaskSource(std::shared_ptr<RecentScreens> screens = std::make_shared<RecentScreens>())
+      : screens_(std::move(screens)) {}
   virtual ~TaskSource() = default;
+
+  RecentScreens& screens() const { return *screens_; }
 
   // Posts `command` under a ticket of its own, and calls `done` once with its reply, or with why it was not taken. Must
   // not be called with a lock held: `done` may come at once.
@@ -33,6 +39,9 @@ class TaskSource {
   // Runs `read` soon, once, where reading may take a while, with the store as it is then; null: no engine runs. The
   // reader is to be kept for a moment only. ResourceExhausted, Unavailable: it does not run.
   virtual absl::Status Read(std::function<void(std::unique_ptr<TaskReader> reader)> read) = 0;
+
+ private:
+  const std::shared_ptr<RecentScreens> screens_;
 };
 
 // Asks through the context's door and reads in its pool.

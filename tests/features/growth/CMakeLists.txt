@@ -1,5 +1,6 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(growth_backlog COMMAND ${here}/backlog_test.py ${options})
+penstock_check(growth_filter COMMAND ${here}/filter_test.py ${options})
 penstock_check(growth_history COMMAND ${here}/history_test.py LABELS quick ${options})
 penstock_check(growth_bulk COMMAND ${here}/bulk_test.py LABELS quick ${options})

@@ -2,11 +2,15 @@
 """Using a waiting task does not read its neighbors."""
 
 import base64
+import signal
+import subprocess
 from itertools import islice
 
 from growth_case import KB, MB, GrowthCase
 from harness.messages import REJECTED, Json, lease_of
+from harness.paths import BIN
 from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 
 class Backlog(GrowthCase):
@@ -72,6 +76,31 @@ class Backlog(GrowthCase):
         delivered = self.work(30, lambda _: {"completed": {}}, queue="failed", batch=2)  # --verify reports orphans
         for task in delivered:
             self.assertEqual(task["spec"]["payload"], payloads[tasks.index(task["taskId"])])
+
+    def test_a_repair_reverts_only_the_update_whose_large_payload_is_corrupt(self) -> None:
+        original = self.noise(10)
+        tasks = self.fill([{"payload": original}] * 2)
+        payloads = [self.noise(100 * KB) for _ in tasks]
+        for task, payload in zip(tasks, payloads, strict=True):
+            spec = {"payload": payload, "contentType": "application/octet-stream"}
+            self.call("UpdateTask", taskId=task, spec=spec, updateMask="payload")
+        self.call("CompactStorage")
+        until(lambda: self.storage_status().get("done"))
+        self.b.stop(signal.SIGKILL)
+        data = self.b.folder / "data"
+        needle = base64.b64decode(payloads[0])[50 * KB :][:32]
+        for path in (data / "db").iterdir():
+            if path.suffix != ".log" and needle in (stored := path.read_bytes()):
+                path.write_bytes(stored.replace(needle, bytes(len(needle))))
+        repair = [BIN / "penstock-broker", "--data-dir", data.rename(data.with_name("old")), "--repair", "--to", data]
+        report = subprocess.run(repair, capture_output=True, text=True, timeout=LIMIT, check=False)
+        self.assertEqual(report.returncode, 65, report.stderr)
+        saved = (data / "saved.jsonl").read_text().splitlines()
+        self.assertEqual([tasks[0] in line for line in saved if "its updates were lost" in line], [True])
+        self.b.start()
+        delivered = self.call("Lease", queues=["q"], maxTasks=2)["deliveries"]
+        found = {task["taskId"]: task["spec"]["payload"] for task in delivered}
+        self.assertEqual(found, {tasks[0]: original, tasks[1]: payloads[1]})
 
     def test_a_list_passes_any_number_of_retries_that_are_due_together(self) -> None:
         tasks = self.fill(({"tags": ["last"] if number == 5_999 else []} for number in range(6_000)), batch=1_000)

@@ -61,6 +61,11 @@ class Bulk(GrowthCase):
         self.assertLess(self.commits() - before, 30)
         self.assert_runs_in_order(tasks, "q")
 
+    def test_a_job_passes_any_number_of_retries_that_are_due_together(self) -> None:
+        self.fill([{}] * 1_000, batch=1_000)
+        self.work(1_000, lambda _: {"failed": {"error": {"message": "down"}, "retryAfter": "3600s"}}, batch=1_000)
+        self.assertEqual(self.await_bulk(self.start_bulk("BULK_ACTION_CANCEL"))["changed"], "1000")
+
     def test_the_cli_lists_many_small_queues_with_few_calls(self) -> None:
         queues = [f"q{number:03}" for number in range(400)]
         tasks = self.fill({"queue": queue} for queue in queues * 2)
