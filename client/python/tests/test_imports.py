@@ -144,3 +144,38 @@ def test_the_first_use_may_be_under_freezegun(penstock_broker: TestBroker) -> No
             assert (task := combine.enqueue(now.date(), now)).wait() == now
         assert type(penstock.default_client().get(task).create_time) is datetime.datetime
     """)
+
+
+@pytest.mark.parametrize("name", ["Client", "Worker"])
+@pytest.mark.parametrize("ends_before_fork", [True, False])
+def test_a_fork_during_the_first_use_in_another_thread(
+    penstock_broker: TestBroker, name: str, ends_before_fork: bool
+) -> None:
+    """An import that ends between the fork's hooks adds hooks of which only the second half runs.
+
+    If it ends later, the child cannot use the library, because CPython leaves the unfinished modules locked there.
+    """
+    run(f"""
+        import concurrent.futures.thread, logging, os, threading, warnings, penstock
+        warnings.filterwarnings("ignore", ".*multi-threaded")
+        importing, resume = threading.Event(), threading.Event()
+        def pause(event, arguments):
+            if event == "import" and arguments[0] == "penstock._rpc.{"fork" if ends_before_fork else "link"}":
+                importing.set()
+                resume.wait()
+        def finish_import():
+            resume.set()
+            thread.join()
+        sys.addaudithook(pause)
+        thread = threading.Thread(target=lambda: penstock.{name})
+        thread.start()
+        importing.wait()
+        os.register_at_fork({"before" if ends_before_fork else "after_in_parent"}=finish_import)
+        if os.fork() == 0:
+            if {ends_before_fork}:
+                penstock.Client().enqueue("q", "t")
+            os._exit(0)
+        assert os.wait()[1] == 0
+        penstock.Client().enqueue("q", "t")
+    """)
+    assert penstock_broker.client().queues.get("q").stats.available == 1 + ends_before_fork

@@ -38,6 +38,7 @@ connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 _forked: list[Connection] = []
 # Two threads may fork at a time: the channels that one of them opens anew must not be there when the other does it.
 _one = threading.Lock()
+_forking_thread: int | None = None  # the last one to acquire `_one`
 
 _pid = os.getpid()
 _resets: list[Callable[[], None]] = []
@@ -97,8 +98,10 @@ def stopping_grpc() -> Iterator[None]:
 
 
 def _before() -> None:
+    global _forking_thread
     check()
     _one.acquire()
+    _forking_thread = threading.get_ident()
     _forked[:] = list(connections)
     earlier = _foreign_threads() if _forked else set()
     if sum(connection.before_fork() for connection in _forked):
@@ -136,6 +139,8 @@ def _name(task: Path) -> str:
 
 
 def _after_in_parent() -> None:
+    if _forking_thread != threading.get_ident():  # another thread imported this module during the fork
+        return
     forked = list(_forked)
     _forked.clear()
     _one.release()

@@ -62,7 +62,8 @@ def _before_fork() -> None:
 
 
 def _after_fork() -> None:
-    signal.pthread_sigmask(signal.SIG_SETMASK, _forking.mask)
+    if hasattr(_forking, "mask"):  # another thread may have imported this module during the fork
+        signal.pthread_sigmask(signal.SIG_SETMASK, _forking.mask)
 
 
 def _after_fork_in_child() -> None:
