@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 
 import pytest
 
@@ -64,6 +66,29 @@ def test_a_handler_continues_the_trace_of_the_enqueue(
     assert process.parent.span_id == enqueue.context.span_id
     assert (enqueue.kind, process.kind) == (trace.SpanKind.PRODUCER, trace.SpanKind.CONSUMER)
     assert (process.attributes or {})["error.type"] == "Reject"
+
+
+LATE_SDK = """
+import penstock
+from opentelemetry import context, propagate, trace
+from opentelemetry.sdk.trace import TracerProvider
+
+def sent_headers():
+    return client.get(client.enqueue("mail", "t"), include_payload=True).headers
+
+client = penstock.Client()
+assert not sent_headers()
+incoming = {"traceparent": f"00-{1:032x}-{2:016x}-01", "baggage": "a=x"}
+context.attach(propagate.extract(incoming))
+assert sent_headers() == incoming
+trace.set_tracer_provider(TracerProvider())
+parent = sent_headers()["traceparent"]
+assert parent.startswith(f"00-{1:032x}-") and parent != incoming["traceparent"]
+"""
+
+
+def test_an_enqueue_propagates_without_an_sdk_and_gets_a_span_with_a_later_one(penstock_broker: TestBroker) -> None:
+    subprocess.run([sys.executable, "-c", LATE_SDK], check=True, timeout=120)
 
 
 def test_baggage_must_fit_and_other_trace_headers_are_dropped() -> None:

@@ -30,6 +30,10 @@ Done = Callable[[Any], None]
 _MAX_HEADER_BYTES = 8 << 10
 
 
+def _has_provider() -> bool:
+    return not isinstance(trace.get_tracer_provider(), trace.ProxyTracerProvider)
+
+
 def _attributes(queue: str, name: str, type: str) -> dict[str, Any]:
     return {
         "messaging.system": "penstock",
@@ -43,12 +47,16 @@ class EnqueueSpan:
     __slots__ = ("_span", "headers")
 
     def __init__(self, queue: str, count: int) -> None:
-        attributes = _attributes(queue, "enqueue", "send")
-        if count > 1:
-            attributes["messaging.batch.message_count"] = count
-        self._span = _tracer.start_span(f"enqueue {queue}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
+        self._span: trace.Span = trace.INVALID_SPAN
+        context = None
+        if _has_provider():
+            attributes = _attributes(queue, "enqueue", "send")
+            if count > 1:
+                attributes["messaging.batch.message_count"] = count
+            self._span = _tracer.start_span(f"enqueue {queue}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
+            context = trace.set_span_in_context(self._span)
         self.headers: dict[str, str] = {}
-        propagate.inject(self.headers, trace.set_span_in_context(self._span))
+        propagate.inject(self.headers, context)
 
     def end(self, answer: Any) -> None:
         if isinstance(answer, Exception):
@@ -95,11 +103,7 @@ def with_headers(options: EnqueueOptions, trace_headers: Mapping[str, str]) -> E
 
 def applies_to(context: Context) -> bool:
     """False if `of_run` would neither record a span nor propagate a context."""
-    if not enabled:
-        return False
-    return bool(context._delivery.spec.headers) or not isinstance(
-        trace.get_tracer_provider(), trace.ProxyTracerProvider
-    )
+    return enabled and (bool(context._delivery.spec.headers) or _has_provider())
 
 
 @contextmanager
