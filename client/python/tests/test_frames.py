@@ -40,8 +40,8 @@ def test_the_first_goes_at_once_and_the_next_together() -> None:
     assert following.count == 100
     assert frames.next() is None
     tell(frames.answered(following, list(range(100))))
-    assert first[0].answers == [("a",)]
-    assert later[7].answers == [(7,)]
+    assert first[0].answers == [["a"]]
+    assert later[7].answers == [[7]]
 
 
 def test_a_small_message_waits_while_large_ones_are_under_way() -> None:
@@ -90,10 +90,10 @@ def test_of_a_refused_message_each_call_is_sent_alone() -> None:
     tell(frames.answered(alone[0], ["a"]))
     tell(frames.refused(alone[1], InvalidArgument("tasks[0].priority: must be 0 to 9", field="tasks[0].priority")))
     tell(frames.answered(alone[2], ["c"]))
-    assert callers[0].answers == [("a",)]
+    assert callers[0].answers == [["a"]]
     error = callers[1].answers[0]
     assert (str(error), error.field) == ("priority: must be 0 to 9", "priority")
-    assert callers[2].answers == [("c",)]
+    assert callers[2].answers == [["c"]]
     assert frames.bytes == 0
 
 
@@ -127,7 +127,7 @@ def test_a_caller_whose_time_is_up_leaves_the_others_in_the_message() -> None:
     tell(frames.overdue(frame, 1.0, error))
     assert (hasty.answers, patient.answers, frame.deadline) == ([error], [], 30.0)
     tell(frames.answered(frame, ["a", "b"]))
-    assert (hasty.answers, patient.answers) == ([error], [("b",)])
+    assert (hasty.answers, patient.answers) == ([error], [["b"]])
 
 
 def test_messages_are_closed_before_they_are_too_large() -> None:

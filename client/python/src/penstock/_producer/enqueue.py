@@ -21,7 +21,6 @@ from collections import deque
 from typing import Any
 
 from penstock._clock import monotonic
-from penstock._options import varint
 from penstock._producer.frames import Answers, Frame, Frames, Part, nobody
 from penstock._proto import task_service_pb2 as pb
 from penstock._rpc import fork, intercept
@@ -36,6 +35,8 @@ _log = logging.getLogger("penstock")
 ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
 # The broker remembers request ids for 10 minutes. Later it would store a repeated message once more.
 SEND_AGAIN = 540.0
+# The tag of EnqueueManyRequest.request_id, and its length of 32 bytes.
+_REQUEST_ID_HEAD = b"\x0a\x20"
 # So many messages can be under way without a thread that waits for one of its tasks.
 _SENDERS = 2
 # Beyond this many lanes, calls wait for their quotas in the partition's messages.
@@ -234,7 +235,7 @@ class Enqueuer:
         sent_before = frame.request is not None
         if frame.request is None:
             request_id = os.urandom(16).hex().encode()
-            frame.request = b"".join([b"\n", varint(len(request_id)), request_id, *[part.data for part in frame.parts]])
+            frame.request = b"".join([_REQUEST_ID_HEAD, request_id, *[part.data for part in frame.parts]])
             frame.last = monotonic() + SEND_AGAIN
         deadline = min(frame.deadline, frame.last)
         answer: Any
@@ -274,9 +275,9 @@ class Enqueuer:
             if wanted:
                 return
         self._answered(frame, answer)
-        if fork.in_uwsgi_master():  # the caller has its response, so no channel may open
+        if self._placement.text or isinstance(answer, Error) or answer.results[0].task_id < _IDS_OF_OTHERS:
             return
-        if not (self._placement.text or isinstance(answer, Error)) and answer.results[0].task_id >= _IDS_OF_OTHERS:
+        if not fork.in_uwsgi_master():  # the caller has its response, so no channel may open there
             with contextlib.suppress(ValueError, Cancelled):  # the process is forked, or the client closed
                 self._wonder(self._calls.connection.way())
 

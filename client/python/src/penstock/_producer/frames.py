@@ -76,7 +76,7 @@ class Frame:
 
     @property
     def deadline(self) -> float:
-        return min(part.deadline for part in self.parts)
+        return min([part.deadline for part in self.parts])
 
 
 Answers = list[tuple[Callable[[Any], None], Any]]
@@ -129,12 +129,9 @@ class Frames:
         """The tasks were stored. Returns whom to tell what."""
         self._under_way -= 1
         self.bytes -= frame.size
-        parts = frame.parts
-        if len(parts) == len(results):
-            return [(part.done, (result,)) for part, result in zip(parts, results, strict=True)]
         answers: Answers = []
         start = 0
-        for part in parts:
+        for part in frame.parts:
             answers.append((part.done, results[start : start + part.count]))
             start += part.count
         return answers
