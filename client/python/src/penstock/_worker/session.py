@@ -83,6 +83,14 @@ class SessionOptions:
 
 
 class Session:
+    # Without slots, CPython looks up the attributes and methods of an object this large in a dictionary.
+    __slots__ = (
+        "_address", "_asked_to_drain", "_away_reasons", "_call", "_call_number", "_changed", "_closing", "_connection",
+        "_connection_lost", "_drain_deadline", "_end_pause", "_ever_welcomed", "_goodbye", "_hooks", "_id",
+        "_interrupted", "_leaving", "_options", "_output", "_predecessor", "_reconnects", "_scrapes", "_step_calls",
+        "_stopping", "_thread", "_wakes_at", "_welcomed", "_writable", "core", "error", "executor", "lock", "refused",
+    )  # fmt: skip
+
     def __init__(self, connection: Connection, options: SessionOptions, core: WorkerCore) -> None:
         self._connection = connection
         self._step_calls = Calls(connection, fail_fast=False)
@@ -284,7 +292,8 @@ class Session:
         way.link.heard()
         response = pb.WorkResponse.FromString(message)
         cancels: list[Cancel] = []
-        runs = [Run(delivery) for delivery in response.deliveries]
+        # Protobuf ends the iteration of a repeated field with an IndexError, which costs more than a slice.
+        runs = [Run(delivery) for delivery in response.deliveries[:]]
         if self._hooks is not None:
             for dead in response.dead_tasks:
                 self._hooks.post_death(self._ended_context(dead.task), dead.error)
@@ -297,13 +306,13 @@ class Session:
                 cancels += taken
                 if wanted:
                     self.executor.queue.add(run, now)
-            for refusal in response.refusals:
+            for refusal in response.refusals[:]:
                 failed = self.core.outbox.on_refused(refusal)
                 if refusal.reason == pb.Refusal.REASON_INVALID and not failed:
                     _log.error("report rejected task=%s problem=%r", refusal.task_id, refusal.message)
                 elif refusal.reason == pb.Refusal.REASON_STALE_LEASE:
                     cancels += self.core.on_stale(refusal.task_id, refusal.fencing_token)
-            for task in response.cancelled_task_ids:
+            for task in response.cancelled_task_ids[:]:
                 cancels += self.core.on_cancelled(task)
             if response.acknowledged_frame:
                 self.core.on_acknowledged(response.acknowledged_frame)

@@ -106,6 +106,15 @@ Cancel = tuple[Run, CancelReason]
 
 
 class WorkerCore:
+    # Without slots, CPython looks up the attributes and methods of an object this large in a dictionary.
+    __slots__ = (
+        "_away_since", "_credit_due", "_credit_out", "_draining_told", "_failures", "_finished", "_finished_since",
+        "_flushed", "_given_up", "_hung", "_last_sent", "_lease", "_next_hand_back", "_next_timeout", "_options",
+        "_prefetch", "_short_runs", "_starts", "_starts_due", "_stuck_changed", "_type_credit_out", "_type_held",
+        "_unrecorded", "_welcomed_at", "attempts", "congested", "connected", "draining", "limits", "outbox", "running",
+        "slots", "stuck_type", "tasks", "too_many_stuck",
+    )  # fmt: skip
+
     def __init__(self, options: CoreOptions) -> None:
         self._options = options
         self.limits = Limits()
