@@ -1,4 +1,5 @@
 // Protobuf's wire format. The messages are in gen/messages.ts.
+import { Buffer } from 'node:buffer';
 import { types } from 'node:util';
 import { invalidField, shown } from './errors';
 import { isRecord } from './options';

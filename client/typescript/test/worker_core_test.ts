@@ -34,8 +34,8 @@ class Rig {
         confirmDeaths: true,
         reportInvalid: false,
         reconnect: { min: 100, max: 10_000 },
-        typeLimits: {},
-        batchWaits: {},
+        typeLimits: new Map(),
+        batchWaits: new Map(),
         ...options,
       },
       this.claims,
@@ -268,7 +268,7 @@ test('tasks that do not end are handed back as if they had not begun', () => {
 });
 
 test('a type with a concurrency of its own is asked for apart', () => {
-  const rig = new Rig({ typeLimits: { heavy: 1 } });
+  const rig = new Rig({ typeLimits: new Map([['heavy', 1]]) });
   assert.deepEqual(rig.request()!.typeCredits, [{ type: 'heavy', credit: 1 }]);
   const index = rig.deliver('a', { type: 'heavy' });
   rig.begin(index);

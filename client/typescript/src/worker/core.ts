@@ -94,7 +94,6 @@ export class WorkerCore {
   private readonly outbox: Outbox;
   /** Last attempts whose handlers run only once the broker has recorded their start. */
   private readonly unconfirmed = new Confirmations<Run>();
-  private readonly typeLimits: [string, number][];
   private readonly prefetch: Prefetch;
   private readonly runs: (Run | undefined)[] = [];
   private readonly freePlaces: number[];
@@ -140,7 +139,6 @@ export class WorkerCore {
       (outcome, message) => this.failOutcome(outcome, message, true),
     );
     this.lease = options.lease;
-    this.typeLimits = Object.entries(options.typeLimits);
     this.prefetch = new Prefetch(options.prefetch, options.prefetchMost);
     this.freePlaces = Array.from({ length: claims.size }, (_, index) => claims.size - 1 - index);
   }
@@ -283,7 +281,7 @@ export class WorkerCore {
       ours: true,
       start: undefined,
       deadline: Infinity,
-      waitingSince: now + (this.options.batchWaits[task.type] ?? 0),
+      waitingSince: now + (this.options.batchWaits.get(task.type) ?? 0),
       logBytes: 0,
       stuck: false,
       replaced: false,
@@ -621,7 +619,7 @@ export class WorkerCore {
 
   private writeTypeCredits(w: Writer): void {
     if (this.draining || this.stalled) return;
-    for (const [type, limit] of this.typeLimits) {
+    for (const [type, limit] of this.options.typeLimits) {
       const room = limit - (this.heldTypes.get(type) ?? 0) - (this.outstandingTypes.get(type) ?? 0);
       if (room <= 0) continue;
       w.tag(26);
@@ -646,7 +644,7 @@ export class WorkerCore {
   }
 
   private isLimited(type: string): boolean {
-    return this.typeLimits.length > 0 && Object.hasOwn(this.options.typeLimits, type);
+    return this.options.typeLimits.has(type);
   }
 
   /** Whether its handler has begun, which the main thread may have said in Claims alone. */

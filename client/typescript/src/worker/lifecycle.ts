@@ -354,8 +354,8 @@ export class Lifecycle {
       confirmDeaths: this.registry.hooks.lists.dead.length > 0,
       reportInvalid: this.registry.hooks.observesFailures,
       reconnect: { min: 100, max: 10_000 },
-      typeLimits: Object.fromEntries(limited.map((each) => [each.type, Math.min(each.concurrency!, concurrency)])),
-      batchWaits: Object.fromEntries(batches.map(({ type, maxWait }) => [type, maxWait!])),
+      typeLimits: new Map(limited.map((each) => [each.type, Math.min(each.concurrency!, concurrency)])),
+      batchWaits: new Map(batches.map(({ type, maxWait }) => [type, maxWait!])),
     };
   }
 
@@ -363,9 +363,9 @@ export class Lifecycle {
     return {
       workerName: this.settings.name,
       queues: [...this.queues],
-      types: [...this.registry.handlers].map(([type, each]) => ({
+      types: [...this.registry.handlers.keys()].map((type) => ({
         type,
-        maxConcurrency: each.concurrency && typeLimits[type],
+        maxConcurrency: typeLimits.get(type),
         deadHook: this.registry.hooks.lists.dead.length > 0,
       })),
       concurrency,

@@ -1,5 +1,6 @@
 // Packs the two messages that every task needs into strings. `postMessage` passes a short string between threads in
 // about 60 % of the CPU time of an object with a transferred buffer. Larger messages remain objects.
+import { Buffer } from 'node:buffer';
 import type { ToMain, ToThread } from './protocol';
 
 type Tasks = Extract<ToMain, { kind: 'tasks' }>;

@@ -37,9 +37,9 @@ export interface CoreOptions {
   reportInvalid: boolean;
   reconnect: Bounds;
   /** Types with a concurrency of their own. */
-  typeLimits: Readonly<Record<string, number>>;
+  typeLimits: ReadonlyMap<string, number>;
   /** Types that run in batches: how long a task may wait for company. */
-  batchWaits: Readonly<Record<string, number>>;
+  batchWaits: ReadonlyMap<string, number>;
 }
 
 export interface SessionOptions {

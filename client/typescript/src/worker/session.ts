@@ -1,4 +1,5 @@
 // The thread that talks to the broker for a worker. It renews the lease whatever the main thread does.
+import { Buffer } from 'node:buffer';
 import { parentPort, workerData } from 'node:worker_threads';
 import { PenstockError } from '../errors';
 import {
@@ -14,6 +15,7 @@ import { OutdatedBroker } from '../rpc/protocol';
 import { TokenExpired } from '../rpc/status';
 import { messageWriter, sealMessage, type Stream } from '../rpc/stream';
 import { Token } from '../rpc/token';
+import { nextTick, performance } from '../timers';
 import { noBytes, Reader } from '../wire';
 import { Claims, clockOrigin } from './claims';
 import { Completions } from './completions';
@@ -346,7 +348,7 @@ class Session {
   private soon(): void {
     if (this.flushing || this.ended) return;
     this.flushing = true;
-    process.nextTick(() => {
+    nextTick(() => {
       this.flushing = false;
       this.flush();
       this.notify();
