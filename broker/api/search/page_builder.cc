@@ -175,7 +175,8 @@ absl::Status PageBuilder::VisitCompleted(uint64_t block, const HistoryAddress& a
     ++cost_;
     const bool wanted = !query_.filter.fields().workflows() || !finished.record.empty();  // a workflow has a record
     if (finished.task.block() == block && FirstVisit(finished.task) && Reach(reader.ToWall(finished.create_time)) &&
-        wanted && first_lanes_.contains(finished.queue) && query_.filter.MayFit(finished)) {
+        wanted && first_lanes_.contains(finished.queue) && query_.filter.MayFit(finished) &&
+        !CountUnread(finished.task, v1::TASK_STATE_COMPLETED)) {
       found.push_back(finished);
     }
     return true;
@@ -206,12 +207,23 @@ absl::Status PageBuilder::VisitUnstarted(uint64_t id, const BlockParts& parts, T
       ASSIGN_OR_RETURN(const bool is_graph, reader.IsGraph(entry.type));
       if (!is_graph) continue;
     }
-    if (query_.filter.MayFit(is_due ? v1::TASK_STATE_AVAILABLE : v1::TASK_STATE_SCHEDULED) &&
-        IsLiveLane(entry.queue, entry.lane)) {
-      RETURN_IF_ERROR(ConsiderStored(TaskId(reader.keys().partition(), id, slot), reader));
+    const v1::TaskState state = is_due ? v1::TASK_STATE_AVAILABLE : v1::TASK_STATE_SCHEDULED;
+    if (!query_.filter.MayFit(state) || !IsLiveLane(entry.queue, entry.lane)) continue;
+    ++cost_;
+    const TaskId task(reader.keys().partition(), id, slot);
+    if (!query_.filter.MayFitSpec(block->spec(slot))) {
+      if (task.value() < position_.before) ++examined_;
+    } else if (block->dropped(slot) || !CountUnread(task, state)) {
+      RETURN_IF_ERROR(ConsiderStored(task, reader));
     }
   }
   return absl::OkStatus();
+}
+
+bool PageBuilder::CountUnread(TaskId task, v1::TaskState state) {
+  if (!query_.count_only || !query_.filter.is_coarse()) return false;
+  if (task.value() < position_.before && query_.filter.MayFit(state)) ++counts_[state];
+  return true;
 }
 
 absl::Status PageBuilder::ConsiderStored(TaskId task, TaskReader& reader) {

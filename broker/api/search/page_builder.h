@@ -42,7 +42,7 @@ class PageBuilder {
   absl::Status Advance(const ListByKeyReply& core, TaskReader& reader);
   // Adds the tasks or counts, and returns where the next page starts.
   Position Finish(v1::SearchTasksResponse* response);
-  // The number of tasks that it has read.
+  // The number of tasks that it has tested.
   uint64_t examined() const { return examined_; }
 
  private:
@@ -65,6 +65,8 @@ class PageBuilder {
   absl::Status VisitBlock(uint64_t id, const BlockParts& parts, TaskReader& reader);
   absl::Status VisitCompleted(uint64_t block, const HistoryAddress& address, TaskReader& reader);
   absl::Status VisitUnstarted(uint64_t id, const BlockParts& parts, TaskReader& reader);
+  // Counts a task of a searched queue without reading it. False: it must be read.
+  bool CountUnread(TaskId task, v1::TaskState state);
   absl::Status ConsiderStored(TaskId task, TaskReader& reader);
   absl::Status Consider(TaskId id, TaskReader& reader, ReadTask read);
 

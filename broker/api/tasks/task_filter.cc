@@ -102,6 +102,12 @@ absl::StatusOr<TaskFilter> TaskFilter::MakeForAnyQueue(const FieldPath& at, cons
   // It has no map, so equal filters have equal bytes.
   const std::string bytes = fields.SerializeAsString();
   filter.hash_ = XXH3_64bits(bytes.data(), bytes.size());
+  v1::TaskFilter others = fields;
+  others.clear_queue();
+  others.clear_states();
+  others.clear_start_create_time();
+  others.clear_end_create_time();
+  filter.is_coarse_ = others.ByteSizeLong() == 0;
   return filter;
 }
 
@@ -117,9 +123,11 @@ bool TaskFilter::MayFit(v1::TaskState state) const {
 
 bool TaskFilter::MayFit(const FinishedTask& task) const {
   // Before format 6, only a kept input had the identifiers.
-  const std::string_view stored = task.identifiers.empty() ? task.record : task.identifiers;
-  return std::all_of(identifiers_.begin(), identifiers_.end(),
-                     [stored](const std::string& value) { return stored.find(value) != std::string_view::npos; });
+  return MayFitSpec(task.identifiers.empty() ? task.record : task.identifiers);
+}
+
+bool TaskFilter::MayFitSpec(std::string_view serialized) const {
+  return std::ranges::all_of(identifiers_, [&](const std::string& value) { return serialized.contains(value); });
 }
 
 bool TaskFilter::FitsFields(const v1::Task& task) const {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -45,8 +46,11 @@ class TaskFilter {
   bool MayFit(v1::TaskState state) const;
   // Whether it looks at what completed and cancelled tasks only have if their input is kept.
   bool NeedsInput() const { return where_ || (identifiers_need_input_ && !identifiers_.empty()); }
-  // A quick test of the identifiers, which saves reading most tasks that do not match.
+  // Quick tests of the identifiers, which save reading most tasks that do not match.
   bool MayFit(const FinishedTask& task) const;
+  bool MayFitSpec(std::string_view serialized) const;
+  // Whether the request has no conditions besides the queue, the states and the create time.
+  bool is_coarse() const { return is_coarse_; }
   // Whether a task that no worker ever had can fit.
   bool MayFitUntouched() const {
     return !fields_.stopped() && error_.empty() && fields_.dead_letter_source().empty() && fields_.release().empty() &&
@@ -101,6 +105,7 @@ class TaskFilter {
   std::optional<Time> settled_by_;
   std::optional<Time> ended_by_;
   std::optional<Time> created_by_;
+  bool is_coarse_ = false;
   bool shows_last_error_ = false;
   bool identifiers_need_input_ = false;
   bool blocked_needs_stop_ = false;
