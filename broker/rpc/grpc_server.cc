@@ -26,10 +26,10 @@ namespace {
 // than that for a client that gives up all that it has open at once, and begins anew.
 constexpr uint64_t kCallsMax = 3;
 constexpr int kStreamsMax = 1'000;  // that may be open on a connection
-// What gRPC reads at once (which needs a GrpcProcess): at most, and of a connection of which it does not know better.
-// Each idle connection keeps two such blocks; with gRPC's head of one they fill 1 KiB.
+// The size of gRPC's read buffers (which needs a GrpcProcess). Each idle connection keeps two of the smallest, which
+// fill 4 KiB with gRPC's header. A request that straddles two buffers often costs an extra flow control packet.
 constexpr int kReadBytesMax = 64 << 10;
-constexpr int kReadBytesAtFirst = 1'000;
+constexpr int kReadBytesMin = 4'000;
 
 // Libgrpc++_reflection adds its plug-in to every server of the process when it is loaded; this takes it out again.
 class WithoutReflection : public grpc::ServerBuilderOption {
@@ -74,7 +74,8 @@ void SetArguments(const GrpcServerOptions& options, grpc::ServerBuilder* builder
   // What gRPC has read at once it works through, whatever happens to the connection: megabytes of calls that are reset
   // would become hundreds of megabytes of memory.
   builder->AddChannelArgument(GRPC_ARG_TCP_MAX_READ_CHUNK_SIZE, kReadBytesMax);
-  builder->AddChannelArgument(GRPC_ARG_TCP_READ_CHUNK_SIZE, kReadBytesAtFirst);
+  builder->AddChannelArgument(GRPC_ARG_TCP_MIN_READ_CHUNK_SIZE, kReadBytesMin);
+  builder->AddChannelArgument(GRPC_ARG_TCP_READ_CHUNK_SIZE, kReadBytesMin);
   // No maximal connection age: a worker's stream lives as long as its worker.
 }
 
