@@ -9,8 +9,6 @@
 namespace penstock::broker::search {
 namespace {
 
-// For each source. A block is never split.
-constexpr size_t kScanCostMax = 4'096;
 constexpr size_t kSeekCost = 32;
 
 // Scans backward, and raises the window's first block if it stops early. `block_of` gets a key without its partition.
@@ -18,9 +16,9 @@ absl::Status ScanBlocks(
     const StoreReader& store, Family family, const std::string& begin, const std::string& end,
     uint64_t (*block_of)(std::string_view key),
     absl::FunctionRef<absl::Status(std::string_view key, std::string_view value, BlockParts& parts)> visit,
-    BlockWindow* window) {
+    size_t scan_cost, BlockWindow* window) {
   window->cost += kSeekCost;
-  const size_t cost_max = window->cost + kScanCostMax;
+  const size_t cost_max = window->cost + scan_cost;
   uint64_t previous = 0;
   absl::Status status;
   RETURN_IF_ERROR(store.ScanBackward(family, begin, end, [&](std::string_view key, std::string_view value) {
@@ -67,7 +65,7 @@ absl::Status SkipUnreadable(const absl::Status& status) {
 }
 
 absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const RecentBlocksReply& core,
-                                            const BlockRange& range, Sources sources) {
+                                            const BlockRange& range, Sources sources, size_t scan_cost) {
   const Keys& keys = reader.keys();
   const uint64_t last = range.last;
   BlockWindow window = {std::max(core.first, range.first)};
@@ -75,6 +73,7 @@ absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const Rece
   for (const TaskSnapshot& task : core.running) {
     if (is_inside(task.task.block())) window.blocks[task.task.block()].running.push_back(&task);
   }
+  for (auto& [id, parts] : window.blocks) std::ranges::sort(parts.running, std::greater(), &TaskSnapshot::task);
   for (const RecentBlocksReply::Block& block : core.blocks) {
     if (!is_inside(block.id)) continue;
     BlockParts& parts = window.blocks[block.id];
@@ -84,13 +83,13 @@ absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const Rece
   if (sources.history) {
     RETURN_IF_ERROR(ScanBlocks(
         reader.store(), Family::kIndex, keys.Finishes(BlockId(window.first)), keys.Finishes(BlockId(last + 1)),
-        [](std::string_view key) { return Decoder(key.substr(1)).Big64(); }, AddFinishes, &window));
+        [](std::string_view key) { return Decoder(key.substr(1)).Big64(); }, AddFinishes, scan_cost, &window));
   }
   if (sources.records) {
     RETURN_IF_ERROR(ScanBlocks(
         reader.store(), Family::kTasks, keys.TaskRecord(TaskId(keys.partition(), window.first, 0)),
         keys.TaskRecord(TaskId(keys.partition(), last, TaskId::kSlotsMax - 1)) + '\0',
-        [](std::string_view key) { return TaskId(Decoder(key).Big64()).block(); }, AddRecord, &window));
+        [](std::string_view key) { return TaskId(Decoder(key).Big64()).block(); }, AddRecord, scan_cost, &window));
   }
   if (sources.blocks && !range.scan) {
     for (uint64_t id = window.first; id <= last; ++id) {
@@ -107,7 +106,7 @@ absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const Rece
     if (has_blocks) {
       RETURN_IF_ERROR(ScanBlocks(
           reader.store(), Family::kBlocks, begin, end, [](std::string_view key) { return Decoder(key).Big64(); },
-          AddBlock, &window));
+          AddBlock, scan_cost, &window));
     }
   }
   window.blocks.erase(window.blocks.upper_bound(window.first), window.blocks.end());

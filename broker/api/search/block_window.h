@@ -35,7 +35,7 @@ struct RecordSummary {
 };
 
 struct BlockParts {
-  std::vector<const TaskSnapshot*> running;
+  std::vector<const TaskSnapshot*> running;  // newest first
   std::vector<RecordSummary> records;
   std::string finishes;                             // AddressList::body
   const std::vector<uint64_t>* finished = nullptr;  // null: no task has been taken from the block
@@ -56,9 +56,9 @@ inline size_t CostOfValue(size_t bytes) { return 4 + bytes / 256; }
 // Logs corruption and returns OK for it, so that one unreadable task does not hide the others. NotFound is OK, too.
 absl::Status SkipUnreadable(const absl::Status& status);
 
-// Reads a bounded amount. The result points into `core`.
+// Scans each source for about `scan_cost`, but never splits a block. The result points into `core`.
 absl::StatusOr<BlockWindow> ReadBlockWindow(const TaskReader& reader, const RecentBlocksReply& core,
-                                            const BlockRange& range, Sources sources);
+                                            const BlockRange& range, Sources sources, size_t scan_cost);
 
 }  // namespace penstock::broker::search
 

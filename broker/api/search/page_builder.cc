@@ -20,6 +20,7 @@ namespace {
 constexpr size_t kPageCostMax = 400'000;
 constexpr size_t kCommandCost = 4'000;
 constexpr size_t kStepCostMax = 16'384;  // for one snapshot
+constexpr size_t kScanCostMax = 4'096;   // for one source of one window
 constexpr size_t kTaskCost = 16;
 
 constexpr size_t kPreviewBytes = 200;
@@ -98,7 +99,11 @@ void PageBuilder::MoveBefore(uint64_t block, const TaskReader& reader) {
 
 absl::StatusOr<bool> PageBuilder::VisitRange(const RecentBlocksReply& core, const BlockRange& range, Sources sources,
                                              TaskReader& reader) {
-  ASSIGN_OR_RETURN(const BlockWindow window, ReadBlockWindow(reader, core, range, sources));
+  // A coarse filter usually fills its page with the first tasks that it meets.
+  const bool starts_small = query_.filter.is_coarse() && !query_.count_only && !had_partial_window_;
+  const size_t scan_cost = starts_small ? std::min(kTaskCost * (query_.page_size + 1), kScanCostMax) : kScanCostMax;
+  ASSIGN_OR_RETURN(const BlockWindow window, ReadBlockWindow(reader, core, range, sources, scan_cost));
+  had_partial_window_ |= window.first != range.first;
   cost_ += window.cost;
   for (const auto& [id, parts] : window.blocks) {
     if (parts.block != nullptr) reader.UseBlock(parts.block);

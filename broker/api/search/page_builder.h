@@ -78,6 +78,7 @@ class PageBuilder {
   // The newest matches: at most one more than a page, which shows that there is another page.
   std::map<TaskId, v1::Task, std::greater<>> tasks_;
   std::map<v1::TaskState, uint64_t> counts_;
+  bool had_partial_window_ = false;
   size_t cost_ = 0;
   uint64_t examined_ = 0;
 };
