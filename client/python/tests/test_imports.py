@@ -49,7 +49,8 @@ def modules_after(source: str) -> set[str]:
 
 def test_the_package_alone_loads_nothing() -> None:
     modules = modules_after("import penstock; assert set(penstock.__all__) <= set(dir(penstock))")
-    assert {name for name in modules if name.startswith(("penstock", "grpc", "google.protobuf"))} == {"penstock"}
+    loaded = {name for name in modules if name.startswith(("penstock", "grpc", "google.protobuf"))}
+    assert loaded == {"penstock", "penstock._preload"}
 
 
 def test_a_producer_loads_no_other_feature(penstock_broker: TestBroker) -> None:
@@ -147,35 +148,28 @@ def test_the_first_use_may_be_under_freezegun(penstock_broker: TestBroker) -> No
 
 
 @pytest.mark.parametrize("name", ["Client", "Worker"])
-@pytest.mark.parametrize("ends_before_fork", [True, False])
-def test_a_fork_during_the_first_use_in_another_thread(
-    penstock_broker: TestBroker, name: str, ends_before_fork: bool
-) -> None:
-    """An import that ends between the fork's hooks adds hooks of which only the second half runs.
-
-    If it ends later, the child cannot use the library, because CPython leaves the unfinished modules locked there.
-    """
+@pytest.mark.parametrize("paused_at", ["fork", "link"])
+def test_a_fork_during_the_first_use_in_another_thread(penstock_broker: TestBroker, name: str, paused_at: str) -> None:
+    """The import continues only when the forking thread waits for it, or after the fork."""
     run(f"""
-        import concurrent.futures.thread, logging, os, threading, warnings, penstock
+        import os, signal, threading, warnings, penstock
         warnings.filterwarnings("ignore", ".*multi-threaded")
         importing, resume = threading.Event(), threading.Event()
         def pause(event, arguments):
-            if event == "import" and arguments[0] == "penstock._rpc.{"fork" if ends_before_fork else "link"}":
+            if event == "import" and arguments[0] == "penstock._rpc.{paused_at}":
                 importing.set()
                 resume.wait()
-        def finish_import():
-            resume.set()
-            thread.join()
         sys.addaudithook(pause)
-        thread = threading.Thread(target=lambda: penstock.{name})
+        thread = threading.Thread(target=lambda: penstock.{name} and penstock.Client().enqueue("q", "t"))
         thread.start()
         importing.wait()
-        os.register_at_fork({"before" if ends_before_fork else "after_in_parent"}=finish_import)
+        sys.setprofile(lambda frame, *_: frame.f_code.co_name == "import_module" and (sys.setprofile(None), resume.set()))
         if os.fork() == 0:
-            if {ends_before_fork}:
-                penstock.Client().enqueue("q", "t")
+            signal.alarm(60)
+            penstock.Client().enqueue("q", "t")
             os._exit(0)
+        resume.set()
         assert os.wait()[1] == 0
-        penstock.Client().enqueue("q", "t")
+        thread.join()
     """)
-    assert penstock_broker.client().queues.get("q").stats.available == 1 + ends_before_fork
+    assert penstock_broker.client().queues.get("q").stats.available == 2

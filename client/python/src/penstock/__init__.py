@@ -2,6 +2,8 @@
 
 from pkgutil import extend_path
 
+from penstock import _preload  # noqa: F401 (registers a fork hook)
+
 # Stubs that users generate from proto/ are penstock.v1, in a folder of theirs.
 __path__ = extend_path(__path__, __name__)
 

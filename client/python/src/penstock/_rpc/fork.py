@@ -97,6 +97,12 @@ def stopping_grpc() -> Iterator[None]:
     _wait_for_threads(earlier)
 
 
+def prepare_once() -> None:
+    """For a fork during which this module may have been imported."""
+    if _forking_thread != threading.get_ident():
+        _before()
+
+
 def _before() -> None:
     global _forking_thread
     check()
