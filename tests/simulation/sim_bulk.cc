@@ -106,10 +106,9 @@ void SimBulk::Do(BulkEffects effects) {
     });
   }
   for (BulkLook& look : effects.looks) {
-    TaskWalk::Start(shared_from_this(), std::move(look.filter), look.from, look.page_size,
-                    [this, heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) {
-                      Told([&](const Now&, BulkEffects*) { return heard(std::move(page)); });
-                    });
+    FindTasks(shared_from_this(), look.request, [this, heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) {
+      Told([&](const Now&, BulkEffects*) { return heard(std::move(page)); });
+    });
   }
   for (BulkCheck& check : effects.checks) {
     world_.Cover(Point::kBulkChecked);

@@ -33,14 +33,9 @@ struct ScanPass {
 };
 
 TaskPage FinishScanPage(ScanPass pass, bool single_pass, search::PageBuilder& builder) {
-  v1::SearchTasksResponse response;
-  const search::Position next = builder.Finish(&response);
   TaskPage page;
-  page.seen = builder.examined();
-  for (v1::Task& task : *response.mutable_tasks()) {
-    pass.found |= task.state() != v1::TASK_STATE_RUNNING;
-    page.tasks.push_back(std::move(task));
-  }
+  const search::Position next = builder.Finish(&page);
+  for (const v1::Task& task : page.tasks) pass.found |= task.state() != v1::TASK_STATE_RUNNING;
   // Another task may have moved during a pass of several pages.
   const bool was_short = pass.before == ScanPass::kFirstPage;
   const bool is_last = pass.number > 1 && !pass.found && (was_short || pass.number == kScanPassesMax);
@@ -52,7 +47,7 @@ TaskPage FinishScanPage(ScanPass pass, bool single_pass, search::PageBuilder& bu
 
 }  // namespace
 
-void ScanAllQueues(std::shared_ptr<TaskSource> source, const AllQueuesPage& request, TaskWalk::Done done) {
+void ScanAllQueues(std::shared_ptr<TaskSource> source, const PageRequest& request, TaskWalk::Done done) {
   ScanPass pass = ScanPass::FromToken(request.from);
   if (pass.number > kScanPassesMax) {
     return done(absl::AbortedError("new tasks with the tag keep arriving; stop their producers, then delete again"));
@@ -61,8 +56,8 @@ void ScanAllQueues(std::shared_ptr<TaskSource> source, const AllQueuesPage& requ
   search::Query query = {*request.filter, nullptr, request.page_size};
   if (pass.number > 1) query.created_since = pass.created_since;
   search::RunPage(std::move(source), search::PageBuilder(std::move(query), {.before = pass.before}),
-                  [pass, single_pass = request.single_pass, done = std::move(done)](const absl::Status& status,
-                                                                                    search::PageBuilder& builder) {
+                  [pass, single_pass = request.dry_run, done = std::move(done)](const absl::Status& status,
+                                                                                search::PageBuilder& builder) {
                     if (!status.ok()) return done(status);
                     done(FinishScanPage(pass, single_pass, builder));
                   });

@@ -7,23 +7,14 @@
 // or moved gets a new id, as does a follow-up task. Each further pass therefore covers the tasks that were created
 // since the previous pass started, until a short pass finds none.
 
-#include <cstdint>
 #include <memory>
 
-#include "broker/api/tasks/task_walk.h"
+#include "broker/api/bulk/find_tasks.h"
 
 namespace penstock::broker {
 
-struct AllQueuesPage {
-  std::shared_ptr<const TaskFilter> filter;
-  PageToken from;
-  uint32_t page_size = 0;
-  Time now = 0;  // partition time
-  bool single_pass = false;
-};
-
-// As TaskWalk::Start. Aborted: every pass has found new tasks.
-void ScanAllQueues(std::shared_ptr<TaskSource> source, const AllQueuesPage& request, TaskWalk::Done done);
+// As TaskWalk::Start. A dry run has one pass. Aborted: every pass has found new tasks.
+void ScanAllQueues(std::shared_ptr<TaskSource> source, const PageRequest& request, TaskWalk::Done done);
 
 }  // namespace penstock::broker
 

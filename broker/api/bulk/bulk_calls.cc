@@ -264,8 +264,7 @@ absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJob
   if (erases && !fields.queue().empty()) filter.set_created_by(begin);
   // What a retry did not help is not retried again and again by the same job, and a task that dies later is not
   // deleted. One that failed meanwhile is cancelled all the same.
-  const bool takes_all = spec.action() == v1::BULK_ACTION_CANCEL || spec.action() == v1::BULK_ACTION_SET_RELEASE;
-  if (!takes_all && !erases) filter.set_settled_by(begin);
+  if (!FollowsMoves(spec.action()) && !erases) filter.set_settled_by(begin);
   if (spec.action() == v1::BULK_ACTION_RETRY) filter.set_blocked_needs_stop();
   // A moved task that fails again returns to the dead-letter queue, and must stay there.
   if (spec.action() == v1::BULK_ACTION_MOVE) filter.set_created_by(begin);

@@ -345,8 +345,10 @@ absl::Duration BulkCore::Advance(const Now& now, const Job& job, BulkEffects* ef
           OnPage(job, std::move(page));
           return true;
         };
+        const v1::BulkJobSpec& spec = job->view.spec();
         effects->looks.push_back(
-            {job->filter, job->next, job->PageSize(), on_page, ToMicros(now.wall), job->view.spec().dry_run()});
+            {{job->filter, job->next, job->PageSize(), ToMicros(now.wall), spec.dry_run(), FollowsMoves(spec.action())},
+             on_page});
       }
       break;
     case Step::kKeep:

@@ -16,6 +16,7 @@
 #include "absl/time/time.h"
 #include "broker/api/bulk/bulk_calls.h"
 #include "broker/api/bulk/bulk_job.h"
+#include "broker/api/bulk/find_tasks.h"
 #include "broker/api/bulk/rerun_page.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/core/command.h"
@@ -61,14 +62,10 @@ struct BulkRerun {
   RerunPage page;
   std::function<bool(const std::vector<absl::Status>&)> heard;
 };
-// A page to be looked for (task_walk.h, or all_queues_scan.h if the filter has no queue).
+// A page to be looked for (find_tasks.h).
 struct BulkLook {
-  std::shared_ptr<const TaskFilter> filter;
-  PageToken from;
-  uint32_t page_size = 0;
+  PageRequest request;
   std::function<bool(absl::StatusOr<TaskPage>)> heard;
-  Time now = 0;
-  bool dry_run = false;
 };
 // Tasks to be looked at (ReadFates), where reading may take a while.
 struct BulkCheck {

@@ -220,6 +220,10 @@ absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord
   return job;
 }
 
+bool FollowsMoves(v1::BulkAction action) {
+  return action == v1::BULK_ACTION_CANCEL || action == v1::BULK_ACTION_SET_RELEASE;
+}
+
 bool IsToChange(const v1::BulkJobSpec& spec, const v1::Task& task) {
   if (spec.action() == v1::BULK_ACTION_SET_RELEASE) {
     // A pin outlasts the task's steps if a retry has removed them all.

@@ -132,6 +132,8 @@ absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord
 // A job's own times are partition time; this is how they are shown.
 void ToWallTime(Span offset, v1::BulkJob* job);
 
+// Whether the action includes tasks that run, fail or wake up during the job.
+bool FollowsMoves(v1::BulkAction action);
 // Whether the job has something to do about a task that fits its filter.
 bool IsToChange(const v1::BulkJobSpec& spec, const v1::Task& task);
 

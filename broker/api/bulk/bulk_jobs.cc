@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "broker/api/bulk/all_queues_scan.h"
 #include "broker/api/tasks/task_walk.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -160,12 +159,7 @@ void BulkJobs::Do(BulkEffects effects) {
     TaskWalk::Done done = [this, heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) {
       Tell([&](auto&&...) { return heard(std::move(page)); });
     };
-    if (look.filter->queue().empty()) {
-      ScanAllQueues(source_, {look.filter, look.from, look.page_size, look.now, /*single_pass=*/look.dry_run},
-                    std::move(done));
-    } else {
-      TaskWalk::Start(source_, std::move(look.filter), look.from, look.page_size, std::move(done));
-    }
+    FindTasks(source_, look.request, std::move(done));
   }
   for (BulkCheck& check : effects.checks) {
     const auto tell = [this, heard = std::move(check.heard)](const absl::StatusOr<std::vector<CheckedTask>>& fates) {

@@ -284,4 +284,13 @@ Position PageBuilder::Finish(v1::SearchTasksResponse* response) {
   return position_;
 }
 
+Position PageBuilder::Finish(TaskPage* page) {
+  v1::SearchTasksResponse response;
+  const Position next = Finish(&response);
+  std::ranges::move(*response.mutable_tasks(), std::back_inserter(page->tasks));
+  page->at_end = next.done();
+  page->seen = examined_;
+  return next;
+}
+
 }  // namespace penstock::broker::search

@@ -12,6 +12,7 @@
 #include "broker/api/search/block_window.h"
 #include "broker/api/search/cursor.h"
 #include "broker/api/tasks/task_filter.h"
+#include "broker/api/tasks/task_walk.h"
 #include "broker/core/command.h"
 #include "penstock/v1/task_service.pb.h"
 
@@ -42,8 +43,8 @@ class PageBuilder {
   absl::Status Advance(const ListByKeyReply& core, TaskReader& reader);
   // Adds the tasks or counts, and returns where the next page starts.
   Position Finish(v1::SearchTasksResponse* response);
-  // The number of tasks that it has tested.
-  uint64_t examined() const { return examined_; }
+  // The same for a bulk job, which sets `next` itself.
+  Position Finish(TaskPage* page);
 
  private:
   using ReadTask = absl::FunctionRef<absl::Status(const TaskParts& parts, v1::Task* task)>;

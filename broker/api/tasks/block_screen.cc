@@ -22,7 +22,7 @@ bool BlockScreen::Excludes(TaskId task) const {
 }
 
 absl::StatusOr<size_t> BlockScreen::Add(BlockId id, const TaskFilter& filter, TaskReader& reader) {
-  if (bytes_ >= kScreenBytesMax || matching_slots_.contains(id)) return 0;
+  if (!filter.TestsInput() || bytes_ >= kScreenBytesMax || matching_slots_.contains(id)) return 0;
   ASSIGN_OR_RETURN(const BlockOutline* outline, reader.Block(id, filter.parts().payload));
   const uint32_t slot_count = outline->block->slot_count();
   if (slot_count == 1) return 0;

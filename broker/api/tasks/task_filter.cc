@@ -118,6 +118,10 @@ bool TaskFilter::Wants(v1::TaskState state) const {
 
 bool TaskFilter::MayFit(v1::TaskState state) const {
   if (!fields_.worker().empty() && state != v1::TASK_STATE_RUNNING) return false;
+  if (only_untouched()) {
+    return Wants(state) && MayFitUntouched() &&
+           (state == v1::TASK_STATE_SCHEDULED || state == v1::TASK_STATE_AVAILABLE);
+  }
   return Wants(state) && (MayFitUntouched() || state != v1::TASK_STATE_COMPLETED);
 }
 
@@ -143,6 +147,11 @@ bool TaskFilter::FitsFields(const v1::Task& task) const {
 bool TaskFilter::FitsInput(const v1::Task& task) const {
   return FitsFields(task) && (!where_ || where_->Fits(task.spec().payload())) &&
          (text_.empty() || InputContainsText(task));
+}
+
+bool TaskFilter::TestsInput() const {
+  return !identifiers_.empty() || where_ || !text_.empty() || !type().empty() || fields_.has_start_create_time() ||
+         fields_.has_end_create_time();
 }
 
 absl::StatusOr<bool> TaskFilter::MayFitRecord(TaskId task, bool input_fits, const TaskReader& reader) const {

@@ -24,6 +24,9 @@ void ShowFormerUniqueKey(v1::Task* task);
 // goes through the tasks is task_walk.h. Immutable; any thread.
 class TaskFilter {
  public:
+  // A task is untouched until it has a lease or a record.
+  enum class Scope : uint8_t { kAll, kUntouched, kTouched };
+
   // InvalidArgument names the field below `at`.
   static absl::StatusOr<TaskFilter> Make(const FieldPath& at, const v1::TaskFilter& filter, const ApiLimits& limits);
   // Like Make, but the queue is optional.
@@ -53,8 +56,8 @@ class TaskFilter {
   bool is_coarse() const { return is_coarse_; }
   // Whether a task that no worker ever had can fit.
   bool MayFitUntouched() const {
-    return !fields_.stopped() && error_.empty() && fields_.dead_letter_source().empty() && fields_.release().empty() &&
-           fields_.worker().empty();
+    return scope_ != Scope::kTouched && !fields_.stopped() && error_.empty() && fields_.dead_letter_source().empty() &&
+           fields_.release().empty() && fields_.worker().empty();
   }
   bool FitsCreateTime(Time time) const { return time >= start_create_time_ && time < end_create_time_; }
   Time start_create_time() const { return start_create_time_; }
@@ -64,6 +67,8 @@ class TaskFilter {
   absl::StatusOr<bool> Fits(const v1::Task& task, TaskReader* reader) const;
   // The part of Fits that depends only on the task's ID, spec and create time.
   bool FitsInput(const v1::Task& task) const;
+  // False if FitsInput accepts every task.
+  bool TestsInput() const;
   // Whether a waiting or dead task can fit, judged without its block. `input_fits`: false if FitsInput has rejected the
   // task as it was enqueued.
   absl::StatusOr<bool> MayFitRecord(TaskId task, bool input_fits, const TaskReader& reader) const;
@@ -79,6 +84,9 @@ class TaskFilter {
   void set_created_by(Time time) { created_by_ = time; }
   // A finished task then matches a tag, FIFO key, group or parent only if its input was kept, as before format 6.
   void set_identifiers_need_input() { identifiers_need_input_ = true; }
+  // Only a walk supports kUntouched, and only a search kTouched.
+  void set_scope(Scope scope) { scope_ = scope; }
+  bool only_untouched() const { return scope_ == Scope::kUntouched; }
   // Whether the tasks that fit are shown with their last error.
   bool shows_last_error() const { return shows_last_error_; }
   void set_shows_last_error(bool shows) { shows_last_error_ = shows; }
@@ -105,6 +113,7 @@ class TaskFilter {
   std::optional<Time> settled_by_;
   std::optional<Time> ended_by_;
   std::optional<Time> created_by_;
+  Scope scope_ = Scope::kAll;
   bool is_coarse_ = false;
   bool shows_last_error_ = false;
   bool identifiers_need_input_ = false;

@@ -300,7 +300,12 @@ class Walker final : public std::enable_shared_from_this<Walker> {
           MoveTo(kWaiting, lane.lane.value(), run.block.value(), slot);
           return false;
         }
-        RETURN_IF_ERROR(Visit(TaskId(reader_->keys().partition(), run.block.value(), slot)));
+        const TaskId task(reader_->keys().partition(), run.block.value(), slot);
+        if (filter_->only_untouched() && HasRecord(task)) {
+          ++cost_;
+          continue;
+        }
+        RETURN_IF_ERROR(Visit(task));
       }
     }
     return true;
@@ -312,7 +317,6 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     const size_t runs_max = steps_ == 1 ? std::max<size_t>(kTimersMin, page_size_ + 1) : kCostMax;
     ASSIGN_OR_RETURN(const TimerBatch batch, ReadTimerBatch(*reader_, *filter_, lane, {from_due, from_task}, runs_max));
     reader_->KeepBlocks();
-    const Keys& keys = reader_->keys();
     size_t skipped = batch.skipped;
     for (const TimerRun& run : batch.runs) {
       for (uint32_t i = 0; i < run.count; ++i) {
@@ -325,8 +329,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
         if (run.kind == TimerKind::kScheduled && screen_.Excludes(task)) {
           ++page_.seen;
           ++skipped;
-        } else if (run.kind == TimerKind::kScheduled &&
-                   !absl::IsNotFound(reader_->store().Get(Family::kTasks, keys.TaskRecord(task)).status())) {
+        } else if (run.kind == TimerKind::kScheduled && HasRecord(task)) {
           ++cost_;
         } else {
           RETURN_IF_ERROR(VisitScattered(task));
@@ -530,6 +533,9 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     bytes_ += task.ByteSizeLong();
     page_.tasks.push_back(std::move(task));
     return absl::OkStatus();
+  }
+  bool HasRecord(TaskId task) const {
+    return !absl::IsNotFound(reader_->store().Get(Family::kTasks, reader_->keys().TaskRecord(task)).status());
   }
   bool Full() const { return page_.tasks.size() >= page_size_ || bytes_ >= kPageBytes || cost_ >= kCostMax; }
 

@@ -44,7 +44,8 @@ absl::StatusOr<TimerBatch> ReadTimerBatch(const TaskReader& reader, const TaskFi
     if (past <= from) return true;
     run.position = std::max(run.position, from);
     run.count = static_cast<uint32_t>(past.task.value() - run.position.task.value());
-    if (filter.MayFit(StateOfTimer(run, now)) && (run.kind != TimerKind::kScheduled || filter.MayFitUntouched())) {
+    const bool in_scope = run.kind == TimerKind::kScheduled ? filter.MayFitUntouched() : !filter.only_untouched();
+    if (in_scope && filter.MayFit(StateOfTimer(run, now))) {
       batch.runs.push_back(run);
     } else {
       ++batch.skipped;

@@ -2,10 +2,11 @@
 """Bulk moves and reruns commit by pages, and keep the order of their tasks."""
 
 import subprocess
+from contextlib import suppress
 
 from growth_case import GrowthCase
-from harness.broker import b64
-from harness.messages import Json
+from harness.broker import Refused, b64
+from harness.messages import Json, lease_of
 from harness.paths import BIN
 from harness.scrape import scrape
 from harness.tiers import main
@@ -65,6 +66,18 @@ class Bulk(GrowthCase):
         self.fill([{}] * 1_000, batch=1_000)
         self.work(1_000, lambda _: {"failed": {"error": {"message": "down"}, "retryAfter": "3600s"}}, batch=1_000)
         self.assertEqual(self.await_bulk(self.start_bulk("BULK_ACTION_CANCEL"))["changed"], "1000")
+
+    def test_a_cancellation_finds_tasks_that_move_to_a_place_that_it_has_passed(self) -> None:
+        self.fill([{}])
+        (running,) = self.call("Lease", queues=["q"])["deliveries"]
+        tasks = self.fill({"delay": f"{3_600 + number}s"} for number in range(60))
+        job = self.start_bulk("BULK_ACTION_CANCEL", rate=20)
+        until(lambda: self.count("scheduled") < len(tasks))
+        self.call("Finish", queue="q", outcomes=[lease_of(running) | {"failed": {"retryAfter": "600s"}}])
+        with suppress(Refused):  # if the job was faster
+            self.call("RetryTask", taskId=tasks[-1])
+        self.assertEqual(self.await_bulk(job)["changed"], "61")
+        self.assertEqual([self.count(state) for state in ("scheduled", "available", "retryable")], [0, 0, 0])
 
     def test_the_cli_lists_many_small_queues_with_few_calls(self) -> None:
         queues = [f"q{number:03}" for number in range(400)]

@@ -114,7 +114,6 @@ TEST_F(MixedSimulationTest, InCluster) {
     if (kind.name == "output garbage") continue;  // lasts for one commit here, and only a recovery reads it
     if (kind.name == "file garbage" || kind.name == "file chunk") continue;  // the same; only the API reads chunks
     if (kind.name == "outline") continue;                                    // the core only writes and deletes it
-    if (kind.name == "large spec") continue;                                 // no payload here exceeds its preview
     if (kind.writer == cluster_sim::Writer::kMixed) required.push_back(fmt::format("failed reads: {}", kind.name));
   }
   RunSeeds(RunInCluster, 50, required);

@@ -4,14 +4,17 @@
 
 #include "broker/api/fields.h"
 #include "broker/model/throttle.h"
+#include "broker/storage/payload_preview.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::mixed {
 namespace {
 
 // A payload is a seed whose last digit is the number of levels of children that the task may have.
+// Leading spaces make some payloads longer than their previews.
 std::string DrawPayload(SimRandom& random, int levels) {
-  return std::to_string(random.Between(1, 99'999) * 10 + levels);
+  const auto seed = random.Between(1, 99'999);
+  return std::string(seed % 4 == 0 ? kPayloadPreviewBytes : 0, ' ') + std::to_string(seed * 10 + levels);
 }
 
 void DrawOptions(SimRandom& random, v1::TaskSpec* spec) {

@@ -67,8 +67,8 @@ void ScriptEdge::Do(BulkEffects effects) {
   static const ApiLimits limits;
   for (const BulkRerun& rerun : effects.reruns) RerunTasks(shared_from_this(), limits, rerun.page, rerun.heard);
   for (BulkLook& look : effects.looks) {
-    TaskWalk::Start(shared_from_this(), std::move(look.filter), look.from, look.page_size,
-                    [heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) { heard(std::move(page)); });
+    FindTasks(shared_from_this(), look.request,
+              [heard = std::move(look.heard)](absl::StatusOr<TaskPage> page) { heard(std::move(page)); });
   }
   for (BulkCheck& check : effects.checks) {
     const absl::Status read =

@@ -102,6 +102,11 @@ class WaitingTasks {
       effects->replies.push_back({lanes->ticket, absl::OkStatus(), Lanes(*lanes)});
     } else if (const auto* running = std::get_if<ListRunningCommand>(&command)) {
       effects->replies.push_back({running->ticket, absl::OkStatus(), RunningReply()});
+    } else if (const auto* recent = std::get_if<RecentBlocksCommand>(&command)) {
+      RecentBlocksReply answer;
+      answer.queues.push_back({kQueue, "mail", kLane, false});
+      answer.end = kBlock.value() + 1;
+      effects->replies.push_back({recent->ticket, absl::OkStatus(), std::move(answer)});
     } else if (const auto* get = std::get_if<GetTaskCommand>(&command)) {
       TaskReply answer;
       answer.snapshot.task = get->task;
