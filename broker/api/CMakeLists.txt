@@ -35,6 +35,7 @@ penstock_library(penstock_api
     bulk/bulk_calls.cc
     bulk/bulk_core.cc
     bulk/bulk_move.cc
+    bulk/covered_children.cc
     bulk/find_tasks.cc
     bulk/key_order.cc
     bulk/bulk_erase.cc

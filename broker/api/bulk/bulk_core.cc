@@ -347,8 +347,7 @@ absl::Duration BulkCore::Advance(const Now& now, const Job& job, BulkEffects* ef
         };
         const v1::BulkJobSpec& spec = job->view.spec();
         effects->looks.push_back(
-            {{job->filter, job->next, job->PageSize(), ToMicros(now.wall), spec.dry_run(), FollowsMoves(spec.action())},
-             on_page});
+            {{job->filter, job->next, job->PageSize(), ToMicros(now.wall), spec.dry_run(), spec.action()}, on_page});
       }
       break;
     case Step::kKeep:

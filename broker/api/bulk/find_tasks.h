@@ -11,6 +11,7 @@
 #include <memory>
 
 #include "broker/api/tasks/task_walk.h"
+#include "penstock/v1/bulk_service.pb.h"
 
 namespace penstock::broker {
 
@@ -20,7 +21,7 @@ struct PageRequest {
   uint32_t page_size = 0;
   Time now = 0;  // partition time
   bool dry_run = false;
-  bool follows_moves = false;
+  v1::BulkAction action = v1::BULK_ACTION_UNSPECIFIED;
 };
 
 // As TaskWalk::Start.

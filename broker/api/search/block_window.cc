@@ -41,7 +41,8 @@ absl::Status AddRecord(std::string_view key, std::string_view value, BlockParts&
   if (decoder.rest() != "R") return absl::OkStatus();
   ASSIGN_OR_RETURN(const records::TaskRecord record, OpenRecord<records::TaskRecord>(key, value));
   parts.records.push_back({task, static_cast<State>(record.state()), QueueId(record.queue_id()),
-                           LaneId(record.lane_id()), record.create_time()});
+                           LaneId(record.lane_id()), record.create_time(), TypeId(record.type_id()), record.fifo(),
+                           record.lane_name()});
   return absl::OkStatus();
 }
 

@@ -32,6 +32,9 @@ struct RecordSummary {
   QueueId queue;
   LaneId lane;
   Time create_time = 0;
+  TypeId type;
+  bool fifo = false;
+  uint64_t lane_name = 0;  // as in LaneKey
 };
 
 struct BlockParts {

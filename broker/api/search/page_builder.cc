@@ -131,9 +131,14 @@ bool PageBuilder::IsLiveLane(QueueId queue, LaneId lane) const {
   return found != first_lanes_.end() && !(lane < found->second);
 }
 
-bool PageBuilder::MayMatch(const RecordSummary& record) const {
+bool PageBuilder::MayMatch(const RecordSummary& record, TaskReader& reader) const {
   const bool wanted = query_.filter.MayFit(ToProto(record.state));
   if (IsFinal(record.state)) return wanted && first_lanes_.contains(record.queue);
+  const TaskFilter& filter = query_.filter;
+  if (filter.key() != 0 && (!record.fifo || record.lane_name != filter.key())) return false;
+  if (filter.group() != 0 && !record.fifo && record.lane_name != filter.group()) return false;
+  // Reading the task reports an unreadable type.
+  if (!filter.type().empty() && !reader.HasName(record.type, filter.type()).value_or(true)) return false;
   // A task becomes available without a write when its time comes.
   return (wanted || query_.filter.MayFit(v1::TASK_STATE_AVAILABLE)) && IsLiveLane(record.queue, record.lane);
 }
@@ -158,7 +163,7 @@ absl::Status PageBuilder::VisitBlock(uint64_t id, const BlockParts& parts, TaskR
     RETURN_IF_ERROR(SkipUnreadable(Consider(running->task, reader, read)));
   }
   for (const RecordSummary& record : parts.records) {
-    if (FirstVisit(record.task) && Reach(reader.ToWall(record.create_time)) && MayMatch(record)) {
+    if (FirstVisit(record.task) && Reach(reader.ToWall(record.create_time)) && MayMatch(record, reader)) {
       RETURN_IF_ERROR(ConsiderStored(record.task, reader));
     }
   }

@@ -51,7 +51,7 @@ class PageBuilder {
 
   uint64_t last_block() const { return TaskId(position_.before - 1).block(); }
   bool WantsUnstarted() const;
-  bool MayMatch(const RecordSummary& record) const;
+  bool MayMatch(const RecordSummary& record, TaskReader& reader) const;
   bool IsLiveLane(QueueId queue, LaneId lane) const;
   // Notes how far back the search has come. Returns whether the filter accepts the time.
   bool Reach(Time wall_create_time);

@@ -457,6 +457,11 @@ absl::StatusOr<bool> TaskReader::IsGraph(TypeId type) {
   return LabelText(record->labels()) == flows::kGraphLabel;
 }
 
+absl::StatusOr<bool> TaskReader::HasName(TypeId type, std::string_view name) {
+  ASSIGN_OR_RETURN(const records::TypeRecord* record, Type(type));
+  return record->name() == name;
+}
+
 absl::Status TaskReader::FillNames(QueueId queue, TypeId type, uint32_t priority, v1::Task* out) {
   ASSIGN_OR_RETURN(const records::QueueRecord* record, Queue(queue));
   out->mutable_spec()->set_queue(record->name());

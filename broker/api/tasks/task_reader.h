@@ -85,6 +85,7 @@ class TaskReader {
 
   // Whether tasks of this type are the roots of graphs.
   absl::StatusOr<bool> IsGraph(TypeId type);
+  absl::StatusOr<bool> HasName(TypeId type, std::string_view name);
 
   const StoreReader& store() const { return *store_; }
   const Keys& keys() const { return keys_; }

@@ -79,6 +79,14 @@ class Bulk(GrowthCase):
         self.assertEqual(self.await_bulk(job)["changed"], "61")
         self.assertEqual([self.count(state) for state in ("scheduled", "available", "retryable")], [0, 0, 0])
 
+    def test_a_cancellation_by_key_group_or_type_reads_no_other_retries(self) -> None:
+        filters = [{"key": "k"}, {"group": "g"}, {"type": "rare"}]
+        self.fill([{}] * 300 + filters)
+        self.work(303, lambda _: {"failed": {"retryAfter": "3600s"}})
+        for conditions in filters:
+            job = self.await_bulk(self.start_bulk("BULK_ACTION_CANCEL", **conditions))
+            self.assertEqual((job["seen"], job["changed"]), ("1", "1"))
+
     def test_the_cli_lists_many_small_queues_with_few_calls(self) -> None:
         queues = [f"q{number:03}" for number in range(400)]
         tasks = self.fill({"queue": queue} for queue in queues * 2)

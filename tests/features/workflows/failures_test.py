@@ -2,8 +2,9 @@
 """Failure policies, cancellation and retries of workflows."""
 
 from harness.broker import b64
-from harness.messages import REJECTED, child, completed, graph, step, word
+from harness.messages import REJECTED, child, completed, graph, lease_of, step, word
 from harness.tiers import main
+from harness.waiting import until
 from workflow_case import WorkflowCase, page
 
 CLEANUP = graph(
@@ -103,6 +104,28 @@ class Policies(WorkflowCase):
         tidy.complete()
         self.ends(root, "cancelled")
         self.assert_steps(root, a="cancelled", b="skipped", alert="cancelled", tidy="completed")
+
+    def test_a_bulk_cancellation_cancels_workflows_instead_of_failing_their_steps(self) -> None:
+        self.start(child("a"))  # the children's lane is older than that of their workflows
+        self.take("a").complete()
+        roots = [self.start(CLEANUP), self.start(CLEANUP), self.start(graph(step("nested", task=CLEANUP)))]
+        leased = self.call("Lease", queues=["q"], wait="50s")["deliveries"][0]
+        self.call("Finish", queue="q", outcomes=[lease_of(leased) | {"failed": {"retryAfter": "3600s"}}])
+        until(lambda: self.count("blocked") == 4 and self.count("available") == 2)
+        self.assertEqual(self.await_bulk(self.start_bulk("BULK_ACTION_CANCEL"))["changed"], "3")
+        self.take("tidy").complete()
+        until(lambda: self.count("available") == 2)
+        # Workflows that are already ending do not protect their cleanup.
+        self.await_bulk(self.start_bulk("BULK_ACTION_CANCEL"))
+        for root in roots:
+            self.ends(root, "cancelled")
+        self.assertEqual({word(self.steps(root)["alert"]["state"]) for root in roots[:2]}, {"cancelled"})
+
+    def test_a_bulk_cancellation_that_matches_only_a_child_fails_its_workflow(self) -> None:
+        root = self.start(graph(step("a")))
+        self.blocked(root)
+        self.assertEqual(self.await_bulk(self.start_bulk("BULK_ACTION_CANCEL", type="a"))["changed"], "1")
+        self.ends(root, "dead")
 
     def test_a_handler_that_returns_early_cancels_its_children_first(self) -> None:
         run = self.handler()
