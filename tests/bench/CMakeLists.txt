@@ -3,7 +3,7 @@ penstock_tool(shares)
 add_subdirectory(processes)
 penstock_check(bench_report COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/report/report_test.py FILTER unittest IMPORTS bench/processes)
 # It rebuilds the drivers of the Python, TypeScript and Go libraries.
-penstock_check(bench_features COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/features/smoke_test.py FULL_ONLY FILTER unittest COST 90
+penstock_check(bench_features COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/features/smoke_test.py FULL_ONLY FILTER unittest COST 400
   BUILDS programs language_driver REQUIRES python-venv node>=26 npm go>=1.27 IMPORTS languages)
 set_tests_properties(bench_features PROPERTIES RESOURCE_LOCK "python;typescript;go")
 
