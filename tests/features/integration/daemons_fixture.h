@@ -59,10 +59,11 @@ class DaemonsTest : public ::testing::Test {
     EXPECT_EQ(mkfifo(path.c_str(), 0600), 0);
     return path;
   }
-  // Whoever takes in orphans may leave a process that has ended as a zombie for a while.
+  // Whoever takes in orphans may leave a process that has ended as a zombie (Z), which is dead (X) while it is reaped.
   static bool Runs(pid_t pid) {
     std::string name, state;
-    return bool(std::ifstream(fmt::format("/proc/{}/stat", pid)) >> name >> name >> state) && state != "Z";
+    return bool(std::ifstream(fmt::format("/proc/{}/stat", pid)) >> name >> name >> state) && state != "Z" &&
+           state != "X";
   }
   static void WaitForEnd(pid_t pid) {
     const absl::Duration limit = ElapsedNow() + absl::Seconds(30);
